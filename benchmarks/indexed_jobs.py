@@ -75,16 +75,16 @@ class JobsApiServer(BindingApiServer):
     def put(self, kind: Kind, manifest: Manifest) -> None:
         metadata = {"uid": manifest["metadata"]["name"], **manifest["metadata"]}
         key = kind.key_of(metadata.get("namespace"), metadata["name"])
-        self._add(
+        self._add_revision(
             kind,
             key,
             "MODIFIED" if key in self._objects[kind] else "ADDED",
             manifest | {"metadata": metadata},
         )
 
-    def _add(self, kind: Kind, key: str, change: str, manifest: Manifest) -> None:
+    def _add_revision(self, kind: Kind, key: str, change: str, manifest: Manifest) -> None:
         with self.changed:
-            super()._add(kind, key, change, manifest)
+            super()._add_revision(kind, key, change, manifest)
             self._objects[kind][key] = self.history[-1].object
             if change == "DELETED":
                 del self._objects[kind][key]

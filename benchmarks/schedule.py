@@ -21,7 +21,7 @@ from typing import Final
 from benchmarks import kube
 from benchmarks.harness import THE_COST, Row
 from ganger.testing.manifests import Manifest, pod
-from real_cluster.cluster import RealCluster, gang_labels, node_of, real_cluster, stopped
+from real_cluster.cluster import RealCluster, gang_labels, node_of, paused, real_cluster
 from support.api_servers.real_api_server import HOW_TO_INSTALL, has_programs, wait_until
 
 RUNS: Final = 7
@@ -111,7 +111,7 @@ def _seconds_to_take_over(cluster: RealCluster, store: str) -> float:
         standbys = cluster.notes().count("this replica waits")
         with cluster.ganger(store) as standby:
             wait_until(lambda: cluster.notes().count("this replica waits") > standbys, "a replica waits")
-            with stopped(standby):
+            with paused(standby):
                 leader.terminate()
                 leader.wait()
                 cluster.create(pod("second", schedulerName="ganger"))
@@ -141,7 +141,7 @@ def _seconds_to_bind(cluster: RealCluster, process: subprocess.Popen[bytes], nam
         for gang in range(gangs)
         for number in range(kube.SMALL)
     }
-    with stopped(process):
+    with paused(process):
         _create(
             cluster,
             [

@@ -129,7 +129,7 @@ class TopologyCounts:
     - `hard`, `soft`: Pods that each of its spread constraints counts.
     - `has_untolerated_taint`: by topology key, the required anti-affinity terms of other Pods that match the
       shape.
-    - `preferred_counts`: by topology key, the weights of all preferences that match, of the shape and of
+    - `zone_preferences`: by topology key, the weights of all preferences that match, of the shape and of
       others.
     - `first`: whether the shape matches its own affinity terms, so that a first Pod fits without any near it.
 

@@ -33,40 +33,42 @@ def record(sqlite_store: Store) -> Iterator[Advising]:
     assert (result.same, result.attempts) == (True, len(record.advice))
 
 
-def _found(advice: list[Advised]) -> list[tuple[str, str]]:
+def _outcomes(advice: list[Advised]) -> list[tuple[str, str]]:
     return [(each.outcome, each.agreement) for each in advice]
 
 
-def test_a_node_later_in_the_batch_does_not_count(record: Advising) -> None:
-    assert _found(record.see(refused(BIG), node("n2", cpu="16"))) == [("unschedulable", "agrees")]
+def test_advice_ignores_node_added_after_the_refusal_in_same_batch(record: Advising) -> None:
+    assert _outcomes(record.see(refused(BIG), node("n2", cpu="16"))) == [("unschedulable", "agrees")]
 
 
-def test_a_node_earlier_in_the_batch_counts_and_nothing_is_bound(record: Advising) -> None:
+def test_advice_uses_node_added_before_the_refusal_but_binds_no_pod(record: Advising) -> None:
     (advice,) = record.see(node("n2", cpu="16"), refused(BIG))
     assert (advice.agreement, advice.places) == ("differs", (PodAndNode(node="n2", pod="default/big"),))
     assert record.cluster.state.pods["default/big"].node is None
 
 
-def test_no_victim_is_evicted(record: Advising) -> None:
+def test_advice_names_preemption_victims_without_evicting_them(record: Advising) -> None:
     (advice,) = record.see(pod("low", cpu="8", node="n1"), refused(pod("high", cpu="8", priority=9)))
     assert advice.victims == ("default/low",)
     assert not record.cluster.state.evicted
     assert not record.cluster.state.nominated
 
 
-def test_the_verdicts_of_one_attempt_are_judged_at_the_first(
+def test_gang_attempt_gets_one_advice_at_its_first_refused_pod(
     record: Advising, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delattr("ganger.advising.adviser.copy_state")
     monkeypatch.delattr(State, "fork")
     record.see(group("g", 3), *MEMBERS, refused(MEMBERS[0]))
     record.see(node("n2"), *map(refused, MEMBERS[1:]))
-    assert _found(record.advice) == [("unschedulable", "agrees")]
-    assert _found(record.see(refused(MEMBERS[0], "refused again"))) == [("wouldStart", "differs")]
+    assert _outcomes(record.advice) == [("unschedulable", "agrees")]
+    assert _outcomes(record.see(refused(MEMBERS[0], "refused again"))) == [("wouldStart", "differs")]
 
 
 @pytest.mark.parametrize("restart", [False, True])
-def test_only_a_new_finding_is_written(record: Advising, restart: bool) -> None:
+def test_repeated_refusal_gets_new_advice_only_if_the_finding_changes(
+    record: Advising, restart: bool
+) -> None:
     record.see(refused(BIG), group("g", 3), MEMBERS[0])
     for number in range(8):
         if restart and number == 4:
@@ -77,7 +79,7 @@ def test_only_a_new_finding_is_written(record: Advising, restart: bool) -> None:
     assert advice.shapes[0].message.startswith("0/2 nodes")
 
 
-def test_a_restart_does_not_judge_an_old_refusal_on_a_new_state(record: Advising) -> None:
+def test_restarted_adviser_does_not_advise_again_on_an_old_refusal(record: Advising) -> None:
     record.see(refused(BIG), node("n2", cpu="16"))
     record.adviser = Adviser(record.cluster)
     assert record.see() == []
@@ -88,7 +90,7 @@ def test_a_new_pod_with_an_old_name_gets_its_own_advice(record: Advising) -> Non
     assert len(record.see(refused({**BIG, "metadata": {**BIG["metadata"], "uid": "new"}}))) == 1
 
 
-def test_a_gang_is_incomplete_once_no_more_members_come(record: Advising) -> None:
+def test_gang_is_reported_incomplete_only_after_pods_stop_arriving(record: Advising) -> None:
     for each in (group("g", 4), *MEMBERS):
         assert record.see(each, after_us=4 * SECOND) == []
     for _ in range(4):
@@ -96,7 +98,7 @@ def test_a_gang_is_incomplete_once_no_more_members_come(record: Advising) -> Non
     assert [each.message for each in record.advice] == ["it lacks 1 Pod for its minimum of 4"]
 
 
-def test_refusals_of_a_list_wait_for_all_kinds(record: Advising) -> None:
+def test_refusal_seen_while_listing_is_judged_after_all_kinds_are_listed(record: Advising) -> None:
     record.adviser.pause()
     record.writer.write([Observation("ADDED", "", "Pod", refused(BIG))], {})
     (advice,) = record.see(node("n2"))
@@ -104,7 +106,7 @@ def test_refusals_of_a_list_wait_for_all_kinds(record: Advising) -> None:
 
 
 @pytest.mark.parametrize(("most_unseen", "listed", "nodes"), [(100, False, 1), (3, True, 2)])
-def test_slow_decisions_are_made_one_in_each_turn(
+def test_slow_adviser_gives_one_advice_per_call_and_defers_the_rest(
     record: Advising, monkeypatch: pytest.MonkeyPatch, most_unseen: int, listed: bool, nodes: int
 ) -> None:
     def slowly(*question: Any) -> Advised | None:
@@ -127,7 +129,7 @@ def test_slow_decisions_are_made_one_in_each_turn(
         ({"schedulerName": "mine"}, NO_CPU, "plugins of mine"),
     ],
 )
-def test_what_is_not_modelled_is_no_disagreement(
+def test_refusal_involving_unmodelled_feature_is_marked_not_judged(
     record: Advising, spec: dict[str, Any], message: str, expected: str
 ) -> None:
     (advice,) = record.see(refused(pod("a", **spec), message))
@@ -145,19 +147,21 @@ def test_what_is_not_modelled_is_no_disagreement(
         pytest.param(bound(BIG, "n3"), [], id="unknown node"),
     ],
 )
-def test_bindings_are_checked(record: Advising, after: Manifest, expected: list[str]) -> None:
+def test_observed_binding_gets_advice_only_if_the_node_is_too_small(
+    record: Advising, after: Manifest, expected: list[str]
+) -> None:
     assert [each.message for each in record.see(node("n2", cpu="9"), BIG, after)] == expected
 
 
 @pytest.mark.parametrize("step", ["Reserve", "Permit", "PreBind", "Bind"])
-def test_an_error_after_a_node_was_chosen_is_no_disagreement(record: Advising, step: str) -> None:
+def test_plugin_error_after_node_selection_is_marked_not_judged(record: Advising, step: str) -> None:
     message = f'running {step} plugin "VolumeBinding": binding volumes: the object has been modified'
-    assert _found(record.see(refused(pod("a"), message))) == [("wouldStart", "notJudged")]
+    assert _outcomes(record.see(refused(pod("a"), message))) == [("wouldStart", "notJudged")]
     told = why(record.cluster, POD, "default/a")
     assert (told.agrees, told.not_judged) == (None, ("volumes",))
 
 
-def test_a_member_has_the_advice_in_its_history_and_both_voices_in_why(record: Advising) -> None:
+def test_gang_pod_has_advice_in_history_and_both_verdicts_in_why(record: Advising) -> None:
     record.see(group("g", 3), *MEMBERS, *map(refused, MEMBERS))
     *_, last = object_history(record.cluster, POD, "default/g-1")
     assert last.summary.startswith("ganger finds: minCount (3) cannot be satisfied")
@@ -170,7 +174,9 @@ def test_a_member_has_the_advice_in_its_history_and_both_voices_in_why(record: A
     [{"outcome": "wouldStart"}, {"agreement": "differs"}, {"snapshot": 1}, {"entity": "Pod/default/b"}],
     ids=str,
 )
-def test_replay_finds_wrong_advice(sqlite_store: Store, wrong: dict[str, Any]) -> None:
+def test_replay_reports_divergence_at_a_wrong_advice_event(
+    sqlite_store: Store, wrong: dict[str, Any]
+) -> None:
     record = Advising(sqlite_store, node("n1"))
     (advice,) = record.see(refused(BIG))
     (event,) = record.writer.write((), {}, [replace(advice, **wrong)])
@@ -181,7 +187,7 @@ def test_replay_finds_wrong_advice(sqlite_store: Store, wrong: dict[str, Any]) -
 
 @pytest.mark.parametrize("gang", ["g", None])
 @pytest.mark.parametrize(("nodes", "differs"), [("aab", []), ("aaa", ["Pod/default/p2"])])
-def test_spread_is_judged_at_the_last_of_parallel_bindings(
+def test_topology_spread_is_checked_at_the_last_of_parallel_bindings(
     record: Advising, gang: str | None, nodes: str, differs: list[str]
 ) -> None:
     rule = {"maxSkew": 1, "topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule"}

@@ -26,14 +26,14 @@ NODES: dict[str, dict[str, Any]] = {
 }
 
 
-def _asking(resource: str, amount: str) -> dict[str, Any]:
+def _requesting(resource: str, amount: str) -> dict[str, Any]:
     return {"containers": [{"name": "c", "resources": {"requests": {resource: amount}}}]}
 
 
-RUNNING = [_asking("cpu", "4"), _asking("cpu", "9"), _asking("a.b/gpu", "1"), PORT, APART]
+RUNNING = [_requesting("cpu", "4"), _requesting("cpu", "9"), _requesting("a.b/gpu", "1"), PORT, APART]
 WAITING: list[dict[str, Any]] = [
     *RUNNING,
-    _asking("cpu", "4001m"),
+    _requesting("cpu", "4001m"),
     {"tolerations": [{"operator": "Exists"}]},
     {"nodeSelector": {"host": "gpu"}},
     {"affinity": {"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": [NAMED]}}}},
@@ -41,7 +41,9 @@ WAITING: list[dict[str, Any]] = [
 
 
 @pytest.mark.parametrize("running", RUNNING)
-def test_each_pod_on_each_node(sqlite_store: Store, running: dict[str, Any]) -> None:
+def test_binding_gets_advice_exactly_if_pod_does_not_fit_the_node(
+    sqlite_store: Store, running: dict[str, Any]
+) -> None:
     nodes = {"empty": {}} | NODES
     waiting = {f"a/waits-{number}": spec for number, spec in enumerate(WAITING)}
     state = Advising(
@@ -56,5 +58,5 @@ def test_each_pod_on_each_node(sqlite_store: Store, running: dict[str, Any]) -> 
         assert (advice_on_binding(state, pod, node, 0) is None) == expected, (pod.key, node)
 
 
-def test_the_rows_have_each_filter_that_reads_what_is_in_use() -> None:
+def test_usage_filters_are_only_node_ports_and_node_resources_fit() -> None:
     assert [each.name for each in USAGE_FILTERS] == ["NodePorts", "NodeResourcesFit"]

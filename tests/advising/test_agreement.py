@@ -18,8 +18,8 @@ from support.suite.rounds import sample
 ALL = sorted([*NATIVE, *FOREIGN.glob("*/*")])
 
 
-def _refusals(cluster: Cluster) -> list[tuple[int, VerdictObserved]]:
-    """What was refused for the first time, and where."""
+def _first_refusals(cluster: Cluster) -> list[tuple[int, VerdictObserved]]:
+    """Return the position and the verdict of each refusal at a first attempt."""
     events = (cluster.event(position) for position in range(1, cluster.state.position + 1))
     return [
         (event.position, event.payload)
@@ -33,10 +33,10 @@ def _refusals(cluster: Cluster) -> list[tuple[int, VerdictObserved]]:
 @pytest.mark.parametrize(
     "path", sample(ALL, every=21), ids=lambda path: path.relative_to(RECORDINGS).as_posix()
 )
-def test_ganger_refuses_what_the_scheduler_refuses(path: Path, tmp_path: Path) -> None:
+def test_why_never_disagrees_with_a_recorded_scheduler_refusal(path: Path, tmp_path: Path) -> None:
     disagreements = []
     with observed(tmp_path, read_changes(path)) as cluster:
-        for position, said in _refusals(cluster):
+        for position, said in _first_refusals(cluster):
             kind, _, key = said.subject.partition("/")
             told = why(cluster, kind_named(kind), key, position=position, level=0)
             if told.agrees is False:
@@ -44,7 +44,7 @@ def test_ganger_refuses_what_the_scheduler_refuses(path: Path, tmp_path: Path) -
     assert disagreements == []
 
 
-def test_why_has_both_opinions_of_every_refused_pod(tmp_path: Path) -> None:
+def test_why_shows_scheduler_message_and_own_finding_for_refused_pods(tmp_path: Path) -> None:
     count = agreed = 0
     for path in NATIVE:
         changes = read_changes(path)
@@ -70,7 +70,9 @@ def test_why_has_both_opinions_of_every_refused_pod(tmp_path: Path) -> None:
         pytest.param("a b, no-a, node, , , no-b", False, id="the verdicts are far apart"),
     ],
 )
-def test_a_refusal_is_judged_on_what_its_attempt_saw(sqlite_store: Store, seconds: str, agrees: bool) -> None:
+def test_refusal_is_judged_on_the_state_at_the_start_of_its_attempt(
+    sqlite_store: Store, seconds: str, agrees: bool
+) -> None:
     a, b = (pod(name, cpu="1", group="g") for name in "ab")
     seen = {"a": a, "b": b, "node": node("n2"), "no-a": refused(a), "no-b": refused(b)}
     seen["again-b"] = refused(b, "0/2 nodes are available: 2 Insufficient cpu.")
@@ -80,7 +82,7 @@ def test_a_refusal_is_judged_on_what_its_attempt_saw(sqlite_store: Store, second
     assert why(record.cluster, POD, "default/b").agrees is agrees
 
 
-def test_the_words_of_kai_for_a_cordon_are_known():
+def test_kai_cordon_message_parses_to_same_cause_as_kube_schedulers():
     assert (
         causes_in_messages(["3 node is unschedulable."])
         == causes_in_messages(["3 node(s) were unschedulable"])

@@ -5,7 +5,7 @@ from ganger.store.log import ATTEMPT, EventLog
 from support.running.binding_world import BindingWorld
 
 
-def test_the_decisions_of_a_scheduler_are_its_attempts(store):
+def test_newest_decisions_of_a_scheduler_are_its_latest_attempt_events(store):
     world = BindingWorld(EventLog(store, "default"), {"n": 1})
     for name in "abc":
         world.add_pod(name)

@@ -49,39 +49,39 @@ OTHER_TEXTS: dict[str, dict[str, Rule]] = {
 }
 
 
-def _texts(advice: list[Advised]) -> dict[str, str]:
+def _messages_by_pod(advice: list[Advised]) -> dict[str, str]:
     return {pod: text for each in advice for pods, _, text in pod_condition_messages(each) for pod in pods}
 
 
-def _name(path: Path) -> str:
+def _recording_name(path: Path) -> str:
     return path.relative_to(RECORDINGS).with_suffix("").as_posix()
 
 
 @pytest.mark.sampled(every=7)
-@pytest.mark.parametrize("path", NATIVE, ids=_name)
-def test_advice_has_the_texts_of_kube_scheduler(sqlite_store: Store, path: Path) -> None:
+@pytest.mark.parametrize("path", NATIVE, ids=_recording_name)
+def test_advice_messages_match_recorded_kube_scheduler_messages(sqlite_store: Store, path: Path) -> None:
     record, changes, written = Advising(sqlite_store), read_changes(path), 0
     others = {}
     for real in first_refusals(changes):
         record.write(changes[written : real.changes])
-        written, text = real.changes, _texts(record.advice).get(real.pod, "")
+        written, text = real.changes, _messages_by_pod(record.advice).get(real.pod, "")
         if text not in (real.message, normalize_message(real.message, plain=True)):
             others[real] = text
     record.write(changes[written:])
-    rules = OTHER_TEXTS.get(_name(path), {})
+    rules = OTHER_TEXTS.get(_recording_name(path), {})
     assert {real.pod for real in others} == rules.keys()
     assert [real for real, text in others.items() if not rules[real.pod](real, text, record)] == []
     assert DIFFERS not in {each.agreement for each in record.advice}
     assert replay(StoredLog(record.cluster.log)).same
 
 
-def test_40_of_47_texts_are_equal() -> None:
+def test_only_7_of_47_recorded_refusals_are_listed_as_differing() -> None:
     assert sum(len(first_refusals(read_changes(path))) for path in NATIVE) == 47
-    assert sum(len(OTHER_TEXTS.get(_name(path), ())) for path in NATIVE) == 7
+    assert sum(len(OTHER_TEXTS.get(_recording_name(path), ())) for path in NATIVE) == 7
 
 
-@pytest.mark.parametrize("path", sample(sorted(FOREIGN.glob("*/*")), every=3), ids=_name)
-def test_advice_does_not_differ_from_other_schedulers(sqlite_store: Store, path: Path) -> None:
+@pytest.mark.parametrize("path", sample(sorted(FOREIGN.glob("*/*")), every=3), ids=_recording_name)
+def test_advice_never_disagrees_with_recorded_third_party_schedulers(sqlite_store: Store, path: Path) -> None:
     record = Advising(sqlite_store)
     advice = record.write(read_changes(path))
     assert DIFFERS not in {each.agreement for each in advice}

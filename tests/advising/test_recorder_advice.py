@@ -40,7 +40,9 @@ def record(sqlite_store: Store) -> Advising:
         pytest.param([*LISTED, WatchBroke(NODES, 1, "unreachable")], 1, id="between two watches"),
     ],
 )
-def test_when_there_is_advice(record: Advising, arrivals: Sequence[Arrival], expected: int) -> None:
+def test_advice_is_due_only_while_needed_kinds_are_listed_and_watched(
+    record: Advising, arrivals: Sequence[Arrival], expected: int
+) -> None:
     gaps = GapTracker()
     advice = RecorderAdvice(record.cluster, gaps, [NODES, GROUPS, EVENTS])
     for arrival in arrivals:
@@ -50,7 +52,9 @@ def test_when_there_is_advice(record: Advising, arrivals: Sequence[Arrival], exp
     assert len(advice.due_advice()) == expected
 
 
-def test_an_error_is_said_and_advice_comes_later(record: Advising, caplog: pytest.LogCaptureFixture) -> None:
+def test_adviser_error_is_logged_and_advice_resumes_after_a_pause(
+    record: Advising, caplog: pytest.LogCaptureFixture
+) -> None:
     advice = RecorderAdvice(record.cluster, GapTracker(), ())
     with pytest.MonkeyPatch.context() as patch:
         patch.delattr(State, "pending_of")
@@ -61,7 +65,7 @@ def test_an_error_is_said_and_advice_comes_later(record: Advising, caplog: pytes
     assert len(advice.due_advice()) == 1
 
 
-def test_nothing_is_bound_while_jobs_cannot_be_read(record: Advising) -> None:
+def test_broken_job_watch_is_an_obstacle_to_binding_but_not_to_advice(record: Advising) -> None:
     """A kind that was never listed has no gap."""
     gaps, jobs = GapTracker(), Scope("jobs.batch", "Job")
     advice = RecorderAdvice(record.cluster, gaps, [jobs])

@@ -15,7 +15,7 @@ def examples_of(api: Api) -> dict[str, dict[str, object]]:
     }
 
 
-def test_each_example_is_accepted_without_a_warning(api: Api) -> None:
+def test_each_openapi_example_body_is_accepted_without_a_warning(api: Api) -> None:
     examples = examples_of(api)
     assert {NODES, GROUPS, PODS} <= examples.keys()
     for path, example in examples.items():
@@ -23,7 +23,7 @@ def test_each_example_is_accepted_without_a_warning(api: Api) -> None:
         assert (reply.status_code, reply.headers.get("warning")) == (201, None), reply.text
 
 
-def test_the_examples_make_a_gang_that_starts(api: Api) -> None:
+def test_posting_the_openapi_examples_creates_a_gang_that_is_bound(api: Api) -> None:
     examples = examples_of(api)
     for path in (NODES, GROUPS, PODS, PODS):
         api.post(path, examples[path])

@@ -23,7 +23,7 @@ SPREAD = """
 
 
 @pytest.mark.parametrize("scenario", sample(SPREAD, every=12))
-def test_all_answers_at_the_end_of_a_scenario(
+def test_why_map_page_and_cli_agree_with_state_after_a_claim_scenario(
     api: Api,
     sqlite_store: Store,
     capsys: pytest.CaptureFixture[str],
@@ -87,7 +87,7 @@ def test_a_gang_which_waits_for_its_volume_has_not_started(api: Api) -> None:
     assert (int(row["Created"]), int(row["Bound"])) == (1, 0)
 
 
-def test_a_preemption_without_victims_is_told_as_a_refusal(
+def test_why_gives_a_cause_not_a_wait_for_a_preemption_without_victims(
     api: Api, sqlite_store: Store, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     file = STORAGE / "conformance" / "volumes" / "gang-preempts-for-read-write-once-pod.yaml"

@@ -14,7 +14,7 @@ from ganger.worker.clocks import SystemClock, VirtualClock
 from ganger.worker.cluster import Cluster
 from support.objects.build import VIRTUAL_START_US, node, pod
 from support.stores.drafts import drafts
-from support.stores.growing import wait_for
+from support.stores.waiting import wait_for
 
 
 @pytest.fixture
@@ -29,14 +29,14 @@ def _types(store: Store, name: str) -> list[str]:
     return [event.type for event in EventLog(store, name).history("Pod/default/p")]
 
 
-def test_a_server_works_on_every_cluster_that_has_something_to_do(store: Store) -> None:
+def test_server_schedules_pods_in_existing_and_newly_opened_clusters(store: Store) -> None:
     with closing(Clusters(store, "default", clock=SystemClock, work=True)) as clusters:
         wait_for(lambda: all("PodBound" in _types(store, name) for name in ("east", "west")))
         clusters.open("north").cluster.apply([node("n"), pod("p")])
         wait_for(lambda: "PodBound" in _types(store, "north"))
 
 
-def test_a_server_without_workers_opens_what_it_is_asked_for(store: Store) -> None:
+def test_server_without_workers_opens_clusters_lazily_and_binds_nothing(store: Store) -> None:
     with closing(Clusters(store, "default", clock=SystemClock, work=False)) as clusters:
         assert [each.cluster.log.stream for each in clusters.all_open()] == ["default"]
         clusters.open("east")
@@ -57,7 +57,7 @@ def test_a_cluster_that_is_damaged_does_not_stop_the_others(store: Store) -> Non
         assert clusters.workers.ended.keys() == {"east"}
 
 
-def test_the_end_of_a_server_does_not_wait_for_a_long_log(store: Store) -> None:
+def test_closed_server_aborts_loading_a_cluster_with_a_long_log(store: Store) -> None:
     EventLog(store, "long").append(drafts(10_000), at=VIRTUAL_START_US)
     clusters = Clusters(store, "default", clock=SystemClock, work=False)
     clusters.close()

@@ -25,7 +25,9 @@ from support.running.api_world import NODES, PODS, Api
         ([], False),
     ],
 )
-def test_accept_encoding(accepted: list[str], expected: bool) -> None:
+def test_accepts_gzip_only_if_header_lists_it_with_nonzero_quality(
+    accepted: list[str], expected: bool
+) -> None:
     assert accepts_gzip(accepted) is expected
 
 
@@ -43,13 +45,13 @@ def test_long_lists_and_pages_are_compressed_for_those_who_accept_it(api: Api) -
         assert "content-length" not in short.headers
 
 
-def test_short_answers_are_sent_as_they_are(api: Api) -> None:
+def test_short_responses_are_not_compressed(api: Api) -> None:
     reply = api.client.get(PODS, headers={"Accept-Encoding": "gzip"})
     assert "content-encoding" not in reply.headers
 
 
 async def _parts(media_type: str) -> list[Message]:
-    """What is sent of an answer of two parts."""
+    """Return the ASGI messages that are sent for a response of two chunks."""
     sent: list[Message] = []
 
     async def send(message: Message) -> None:
@@ -66,12 +68,12 @@ async def _parts(media_type: str) -> list[Message]:
 
 
 @pytest.mark.parametrize("media_type", ["application/json", "text/event-stream"])
-def test_the_parts_of_a_watch_and_of_an_event_stream_stay_as_they_are(media_type: str) -> None:
+def test_watch_and_event_stream_chunks_are_not_compressed(media_type: str) -> None:
     _, *parts = asyncio.run(_parts(media_type))
     assert [part["body"] for part in parts] == [b"first", b"second", b""]
 
 
-def test_each_part_of_a_page_can_be_read_as_it_arrives() -> None:
+def test_each_gzip_chunk_of_a_page_can_be_decompressed_on_arrival() -> None:
     head, *parts = asyncio.run(_parts("text/html"))
     assert (b"content-encoding", b"gzip") in head["headers"]
     reader = zlib.decompressobj(wbits=16 + zlib.MAX_WBITS)

@@ -23,7 +23,7 @@ def head(api: Api) -> int:
     return position
 
 
-def test_what_is_shown_is_taken(api_on_both: Api) -> None:
+def test_config_round_trips_through_get_and_put_and_logs_only_changes(api_on_both: Api) -> None:
     api = api_on_both
     shown = api.get(CONFIG)
     assert (shown["podMaxBackoffSeconds"], shown["ganger"]) == (
@@ -40,7 +40,7 @@ def test_what_is_shown_is_taken(api_on_both: Api) -> None:
     assert api.get(f"{CONFIG}?at=1") == changed
 
 
-def test_a_body_need_not_repeat_what_the_path_says(api: Api) -> None:
+def test_config_put_needs_no_kind_and_warns_of_fields_without_effect(api: Api) -> None:
     reply = api.client.put(CONFIG, content="parallelism: 8", headers={"Content-Type": "application/yaml"})
     assert reply.json() == api.get(CONFIG)
     assert reply.headers["Warning"] == (
@@ -48,7 +48,7 @@ def test_a_body_need_not_repeat_what_the_path_says(api: Api) -> None:
     )
 
 
-def test_a_dry_run_changes_nothing(api: Api) -> None:
+def test_dry_run_config_put_returns_the_result_without_storing_it(api: Api) -> None:
     before = api.get(CONFIG)
     reply = api.client.put(f"{CONFIG}?dryRun=All", json=document(podMaxBackoffSeconds=60))
     assert reply.json()["podMaxBackoffSeconds"] == 60
@@ -82,12 +82,14 @@ def test_a_dry_run_changes_nothing(api: Api) -> None:
         ),
     ],
 )
-def test_what_is_refused_changes_nothing(api: Api, body: Any, expected: tuple[int, str, str]) -> None:
+def test_invalid_config_is_rejected_and_logs_no_event(
+    api: Api, body: Any, expected: tuple[int, str, str]
+) -> None:
     assert api.refused("PUT", CONFIG, json=body) == expected
     assert head(api) == 0
 
 
-def test_every_fault_is_a_cause(api: Api) -> None:
+def test_each_invalid_config_field_is_a_cause_in_the_error_status(api: Api) -> None:
     reply = api.client.put(CONFIG, json=document(extenders=[{}], colour="red"))
     causes = reply.json()["details"]["causes"]
     assert [(cause["field"], cause["message"]) for cause in causes] == [
@@ -96,7 +98,7 @@ def test_every_fault_is_a_cause(api: Api) -> None:
     ]
 
 
-def test_decisions_follow_at_once(api: Api) -> None:
+def test_new_config_applies_to_the_next_scheduling_decision(api: Api) -> None:
     api.post(NODES, node("n1", unschedulable=True))
     api.client.put(
         CONFIG,

@@ -15,7 +15,7 @@ HEAD = b"GET / HTTP/1.1\r\nHost: localhost\r\n"
 BODY = b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 99999\r\n\r\n"
 
 
-class Wire(asyncio.Transport):
+class FakeTransport(asyncio.Transport):
     """The other end of a connection: what was written to it, and whether it was closed."""
 
     def __init__(self) -> None:
@@ -52,8 +52,8 @@ class Clients:
             self._app, interface="asgi3", lifespan="off", log_config=None, ws="none"
         )
 
-    def connect(self) -> tuple[Connection, Wire]:
-        wire = Wire()
+    def connect(self) -> tuple[Connection, FakeTransport]:
+        wire = FakeTransport()
         connection = Connection(
             idle=self._idle,
             later=self._put_off,
@@ -103,7 +103,7 @@ async def settled() -> None:
         ),
     ],
 )
-def test_half_a_request_is_not_waited_for(sent: list[bytes]) -> None:
+def test_connection_with_an_incomplete_request_is_closed_on_timeout(sent: list[bytes]) -> None:
     """Each part is followed by as much time as a client may take."""
 
     async def play() -> list[bool]:
@@ -127,7 +127,7 @@ def test_half_a_request_is_not_waited_for(sent: list[bytes]) -> None:
         pytest.param([HEAD + b"\r\n" + HEAD], id="half of the next request"),
     ],
 )
-def test_a_client_that_waits_for_its_answer_is_left_alone(sent: list[bytes]) -> None:
+def test_connection_stays_open_while_its_response_is_pending(sent: list[bytes]) -> None:
     async def play() -> None:
         clients = Clients()
         connection, wire = clients.connect()
@@ -147,7 +147,7 @@ def test_a_client_that_waits_for_its_answer_is_left_alone(sent: list[bytes]) -> 
     asyncio.run(play())
 
 
-def test_of_too_many_idle_connections_the_oldest_goes() -> None:
+def test_oldest_idle_connection_is_closed_when_over_the_limit() -> None:
     async def play() -> None:
         clients = Clients(most_idle=2)
         (asking, first), (_, second), (_, third) = (clients.connect() for _ in range(3))
@@ -183,7 +183,7 @@ def test_of_too_many_idle_connections_the_oldest_goes() -> None:
         pytest.param(b"http://a@[::1]/", [b"localhost", b"a@[::1]"], id="odd"),
     ],
 )
-def test_the_host_of_a_target_counts(target: bytes, hosts: list[bytes]) -> None:
+def test_differing_host_in_absolute_url_is_added_as_a_host_header(target: bytes, hosts: list[bytes]) -> None:
     async def play() -> list[bytes]:
         clients = Clients()
         connection, _ = clients.connect()

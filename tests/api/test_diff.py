@@ -13,7 +13,7 @@ def moved(api: Api) -> Api:
     return api
 
 
-def test_what_changed_until_now(moved: Api) -> None:
+def test_diff_lists_object_and_queue_changes_since_a_position(moved: Api) -> None:
     found = moved.get(f"{BOOK}/diff?from=1")
 
     assert [(each["object"], each["change"]) for each in found["objects"]] == [
@@ -31,7 +31,7 @@ def test_what_changed_until_now(moved: Api) -> None:
     ]
 
 
-def test_between_two_moments(moved: Api) -> None:
+def test_diff_between_identical_times_is_empty(moved: Api) -> None:
     found = moved.get(f"{BOOK}/diff?from=2026-01-01T00:00:00Z&to=2026-01-01T00:00:00Z")
 
     assert (found["objects"], found["lanes"], found["configuration"]) == ([], [], [])
@@ -46,7 +46,9 @@ def test_between_two_moments(moved: Api) -> None:
         pytest.param("from=99", 410, "position 99 is in the future", id="the future"),
     ],
 )
-def test_refusals(moved: Api, query: str, code: int, told: str) -> None:
+def test_diff_rejects_missing_invalid_or_future_positions(
+    moved: Api, query: str, code: int, told: str
+) -> None:
     found, _, message = moved.refused("GET", f"{BOOK}/diff?{query}")
 
     assert found == code

@@ -16,12 +16,12 @@ from support.running.api_world import BOOK, NODES, PODS, Api
 PAGE = (REPO / "docs" / "api.md").read_text(encoding="utf-8")
 
 
-def test_the_manual_names_only_paths_of_the_application(api: Api) -> None:
+def test_api_docs_mention_only_routes_that_exist(api: Api) -> None:
     named = set(re.findall(r"`(/[\w/.]+)`", PAGE)) - {BOOK, "/clusters/NAME"}
     assert named - set(api.app.openapi()["paths"]) == {"/docs", "/openapi.json"}
 
 
-def test_the_requests_of_the_manual_are_answered_as_it_shows(api: Api) -> None:
+def test_curl_examples_in_api_docs_return_the_documented_output(api: Api) -> None:
     files = [REPO / "examples" / "quickstart" / f"{name}.yaml" for name in ("nodes", "tune", "train")]
     api.served.cluster.apply([each for file in files for each in yaml.safe_load_all(file.read_text())])
     api.settle()
@@ -42,7 +42,7 @@ def _shortened(value: Any, like: Any) -> Any:
     return value
 
 
-def test_every_route_says_what_it_is_and_how_it_refuses(api: Api) -> None:
+def test_every_openapi_operation_has_a_summary_and_status_as_422_schema(api: Api) -> None:
     for path, operations in api.app.openapi()["paths"].items():
         for method, operation in operations.items():
             assert operation["summary"], (method, path)
@@ -61,7 +61,7 @@ def test_the_docs_page_needs_no_network(api: Api) -> None:
         assert f"<code>{path}</code>" in page
 
 
-def test_every_part_of_a_path_is_a_parameter(api: Api) -> None:
+def test_every_path_placeholder_is_declared_as_an_openapi_parameter(api: Api) -> None:
     for path, operations in api.app.openapi()["paths"].items():
         for method, operation in operations.items():
             named = [each["name"] for each in operation.get("parameters", ()) if each["in"] == "path"]
@@ -69,15 +69,14 @@ def test_every_part_of_a_path_is_a_parameter(api: Api) -> None:
 
 
 @pytest.mark.parametrize("path", ["/openapi.json", "/openapi/v2", "/openapi/v3"])
-def test_every_reference_leads_somewhere(api: Api, path: str) -> None:
+def test_every_ref_in_the_openapi_documents_resolves(api: Api, path: str) -> None:
     documents = [api.get(path)]
-    documents += [api.get(each["serverRelativeURL"]) for each in _indexed(documents[0])]
-    assert [(each, to) for each in documents for to in _references(each) if not _leads(each, to)] == []
+    documents += [api.get(each["serverRelativeURL"]) for each in _index_entries(documents[0])]
+    assert [(each, to) for each in documents for to in _references(each) if not _resolves(each, to)] == []
     assert path != "/openapi.json" or "#/components/schemas/ObjectToDelete" in _references(documents[0])
 
 
-def _indexed(document: dict[str, Any]) -> list[dict[str, str]]:
-    """Where an index has its documents."""
+def _index_entries(document: dict[str, Any]) -> list[dict[str, str]]:
     return [each for each in document["paths"].values() if "serverRelativeURL" in each]
 
 
@@ -92,7 +91,7 @@ def _references(value: Any) -> Iterator[str]:
             yield from _references(inner)
 
 
-def _leads(document: Any, reference: str) -> bool:
+def _resolves(document: Any, reference: str) -> bool:
     return reference.startswith("#") and JsonPointer(reference[1:]).resolve(document, None) is not None
 
 
@@ -107,7 +106,7 @@ def _leads(document: Any, reference: str) -> bool:
         pytest.param("config", schemas.Configuration, id="Configuration"),
     ],
 )
-def test_answers_without_a_struct_are_as_described(
+def test_hand_built_responses_match_their_documented_schemas(
     api: Api, path: str, described: type[schemas.AnswerBody]
 ) -> None:
     api.post(NODES, node("n", cpu="1"))
@@ -118,7 +117,7 @@ def test_answers_without_a_struct_are_as_described(
     assert msgspec.json.decode(read) == msgspec.json.decode(answer)
 
 
-def test_an_explanation_is_described_in_all_its_parts(api: Api) -> None:
+def test_openapi_has_schemas_for_explanation_and_its_nested_types(api: Api) -> None:
     document = api.app.openapi()
     schemas = document["components"]["schemas"]
     parts = set(re.findall(r"#/components/schemas/(\w+)", str(document)))

@@ -26,11 +26,13 @@ _NO_METHOD = "the server does not allow this method on the requested resource"
         pytest.param("POST", f"{BOOK}/queue", (405, "MethodNotAllowed", _NO_METHOD), id="POST to the book"),
     ],
 )
-def test_routes_that_are_not_there(api: Api, method: str, path: str, expected: tuple[int, str, str]) -> None:
+def test_unknown_route_returns_404_and_wrong_method_405(
+    api: Api, method: str, path: str, expected: tuple[int, str, str]
+) -> None:
     assert api.refused(method, path) == expected
 
 
-def test_an_answer_to_a_wrong_method_names_the_right_ones(api: Api) -> None:
+def test_405_response_lists_valid_methods_in_the_allow_header(api: Api) -> None:
     assert api.client.patch(f"{BOOK}/queue").headers["allow"] == "GET"
 
 
@@ -147,7 +149,7 @@ def test_an_answer_to_a_wrong_method_names_the_right_ones(api: Api) -> None:
         ),
     ],
 )
-def test_bodies_that_are_not_taken(
+def test_malformed_oversized_or_unsupported_body_is_rejected_with_reason(
     api: Api, content_type: str, body: bytes, expected: tuple[int, str, str]
 ) -> None:
     assert api.refused("POST", NODES, content=body, headers={"Content-Type": content_type}) == expected
@@ -163,7 +165,7 @@ def test_malformed_yaml_names_line_and_column(api: Api) -> None:
     assert "line 3, column 1" in message
 
 
-def test_a_body_of_unknown_length_is_too_large_as_well(api: Api) -> None:
+def test_chunked_body_over_the_size_limit_returns_413(api: Api) -> None:
     chunks = iter([b" " * MAX_BODY_BYTES, b" "])
     reply = api.refused("POST", NODES, content=chunks, headers={"Content-Type": "application/json"})
     assert reply[:2] == (413, "RequestEntityTooLarge")
@@ -190,11 +192,13 @@ def test_a_body_of_unknown_length_is_too_large_as_well(api: Api) -> None:
         pytest.param("/clusters", (404, "NotFound", _NO_ROUTE), id="no name"),
     ],
 )
-def test_clusters_that_are_not_there(api: Api, path: str, expected: tuple[int, str, str]) -> None:
+def test_unknown_cluster_returns_404_and_invalid_cluster_name_400(
+    api: Api, path: str, expected: tuple[int, str, str]
+) -> None:
     assert api.refused("GET", path) == expected
 
 
-def test_another_cluster_is_made_by_its_first_object(api: Api) -> None:
+def test_new_cluster_is_created_by_posting_its_first_valid_object(api: Api) -> None:
     other = f"/clusters/team-a{PODS}"
     assert api.refused("POST", other, json={"metadata": {"name": "Bad_Name"}})[0] == 422
     assert api.refused("GET", other)[0] == 404
@@ -206,7 +210,7 @@ def test_another_cluster_is_made_by_its_first_object(api: Api) -> None:
     assert api.get(f"/clusters/default{PODS}")["items"] == []
 
 
-def test_a_store_that_cannot_be_used_is_503_and_one_line_of_log(
+def test_locked_store_returns_503_and_logs_one_line_without_traceback(
     api: Api, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     told = "the store x is locked by another process: try again, or stop that process"
@@ -222,7 +226,7 @@ def test_a_store_that_cannot_be_used_is_503_and_one_line_of_log(
     ]
 
 
-def test_a_defect_is_500_and_gives_nothing_away(
+def test_unexpected_exception_returns_500_without_its_message(
     api: Api, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     def broken(*_: object) -> None:
@@ -251,7 +255,9 @@ def test_a_defect_is_500_and_gives_nothing_away(
         ),
     ],
 )
-def test_no_store_is_asked_for_a_name_with_nul(api_on_both: Api, before: str, path: str, code: int) -> None:
-    """PostgreSQL has no such text, and says so as a failure of its own."""
+def test_name_with_nul_byte_returns_a_client_error_not_a_store_failure(
+    api_on_both: Api, before: str, path: str, code: int
+) -> None:
+    """PostgreSQL would fail on a text with NUL."""
     api_on_both.post(NODES, node("n"))
     assert api_on_both.refused("GET", f"{before}{path}")[0] == code

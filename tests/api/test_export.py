@@ -22,7 +22,7 @@ SCOPE = {
 }
 
 
-def test_the_log_comes_in_pieces_and_keeps_its_slot_meanwhile(
+def test_export_streams_in_chunks_and_concurrent_exports_get_429(
     api_on_both: Api, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     api = api_on_both
@@ -49,7 +49,9 @@ def test_the_log_comes_in_pieces_and_keeps_its_slot_meanwhile(
 
 
 @pytest.mark.parametrize("client", ["leaves", "stops reading"])
-def test_a_lost_client_frees_its_slot(api: Api, monkeypatch: pytest.MonkeyPatch, client: str) -> None:
+def test_disconnected_or_stalled_client_frees_its_export_slot(
+    api: Api, monkeypatch: pytest.MonkeyPatch, client: str
+) -> None:
     api.post(PODS, pod("a"))
     api.app.state.required_slots.exports = Slots(made=1, waiting=0)
 
@@ -84,7 +86,9 @@ def test_a_lost_client_frees_its_slot(api: Api, monkeypatch: pytest.MonkeyPatch,
         ("redact=true", 400, "redact: unknown parameter"),
     ],
 )
-def test_a_bad_window_is_refused(api: Api, query: str, code: int, said: str) -> None:
+def test_export_rejects_invalid_ranges_and_unknown_parameters(
+    api: Api, query: str, code: int, said: str
+) -> None:
     api.post(PODS, pod("a"), pod("b"), pod("c"))
     refusal = api.refused("GET", f"{EXPORT}?{query}")
     assert (refusal[0], said in refusal[2]) == (code, True)

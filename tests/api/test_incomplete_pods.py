@@ -19,7 +19,7 @@ def reported(api: Api) -> Api:
     return api
 
 
-def said(shown: dict[str, Any]) -> list[str]:
+def condition_reasons(shown: dict[str, Any]) -> list[str]:
     return [each["reason"] for each in shown["status"].get("conditions", ())]
 
 
@@ -32,16 +32,18 @@ def said(shown: dict[str, Any]) -> list[str]:
         pytest.param("?at=2026-01-01T00:05:00Z", ["Unschedulable"], id="after five minutes"),
     ],
 )
-def test_one_and_all(reported: Api, query: str, reasons: list[str]) -> None:
-    assert said(reported.get(f"{PODS}/a{query}")) == reasons
-    assert [said(item) for item in reported.get(f"{PODS}{query}")["items"]] == [reasons, reasons]
+def test_get_and_list_show_groupless_pod_unschedulable_after_five_minutes(
+    reported: Api, query: str, reasons: list[str]
+) -> None:
+    assert condition_reasons(reported.get(f"{PODS}/a{query}")) == reasons
+    assert [condition_reasons(item) for item in reported.get(f"{PODS}{query}")["items"]] == [reasons, reasons]
 
 
-def test_the_next_page_is_of_the_same_moment(api: Api) -> None:
+def test_next_list_page_shows_conditions_as_of_the_first_pages_time(api: Api) -> None:
     api.post(PODS, pod("a", group="g"), pod("b", group="g"))
     api.clock.advance_to(api.clock.now() + 299 * SECOND)
     first = api.get(f"{PODS}?limit=1")
     api.clock.advance_to(api.clock.now() + 60 * SECOND)
     second = api.get(f"{PODS}?limit=1&continue={first['metadata']['continue']}")
-    assert [said(item) for item in (*first["items"], *second["items"])] == [[], []]
-    assert said(api.get(f"{PODS}/b")) == ["Unschedulable"]
+    assert [condition_reasons(item) for item in (*first["items"], *second["items"])] == [[], []]
+    assert condition_reasons(api.get(f"{PODS}/b")) == ["Unschedulable"]

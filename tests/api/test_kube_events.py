@@ -61,17 +61,19 @@ def _pods(body: Any) -> str:
         pytest.param(EVENTS, "at=3", "", id="before it all"),
     ],
 )
-def test_what_is_listed(told: Api, path: str, query: str, expected: str) -> None:
+def test_event_list_filters_by_namespace_selectors_and_position(
+    told: Api, path: str, query: str, expected: str
+) -> None:
     assert _pods(told.get(f"{path}?{query}")) == expected
 
 
-def test_a_list_says_what_it_is(told: Api) -> None:
+def test_event_list_has_kind_api_version_and_resource_version(told: Api) -> None:
     body = told.get(NEWER)
     assert (body["kind"], body["apiVersion"]) == ("EventList", "events.k8s.io/v1")
     assert body["metadata"] == {"resourceVersion": str(told.served.cluster.state.position)}
 
 
-def test_pages(told: Api) -> None:
+def test_paginated_event_list_is_a_consistent_snapshot(told: Api) -> None:
     whole = told.get(f"{CORE}/events")["items"]
     first = told.get(f"{CORE}/events?limit=3")
     told.clock.advance_to(told.clock.now() + 7200 * SECOND)
@@ -84,14 +86,14 @@ def test_pages(told: Api) -> None:
     assert "remainingItemCount" not in told.get(f"{EVENTS}?limit=1&fieldSelector=type%3DWarning")["metadata"]
 
 
-def test_one_event_by_its_name(told: Api) -> None:
+def test_event_can_be_fetched_by_name_in_both_api_groups(told: Api) -> None:
     for event in told.get(EVENTS)["items"]:
         assert told.get(f"{EVENTS}/{event['metadata']['name']}") == event
     name = event["metadata"]["name"]
     assert told.get(f"{NEWER}/{name}")["note"] == event["message"]
 
 
-def test_after_an_hour_only_a_pod_tells_of_its_events(told: Api) -> None:
+def test_hour_old_events_leave_the_list_but_can_be_selected_by_pod(told: Api) -> None:
     before = told.get(f"{EVENTS}?fieldSelector=involvedObject.name%3Da")["items"]
     position = told.served.cluster.state.position
     told.clock.advance_to(told.clock.now() + 3600 * SECOND)
@@ -133,7 +135,9 @@ def test_after_an_hour_only_a_pod_tells_of_its_events(told: Api) -> None:
         ),
     ],
 )
-def test_what_is_refused(told: Api, method: str, path: str, answer: tuple[int, str, str]) -> None:
+def test_unknown_event_returns_404_and_writes_to_events_405(
+    told: Api, method: str, path: str, answer: tuple[int, str, str]
+) -> None:
     assert told.refused(method, path) == answer
 
 
@@ -148,7 +152,7 @@ def test_what_is_refused(told: Api, method: str, path: str, answer: tuple[int, s
         pytest.param("continue=x", 400, id="no token"),
     ],
 )
-def test_lists_that_are_refused(told: Api, query: str, code: int) -> None:
+def test_event_list_rejects_watch_and_invalid_query_options(told: Api, query: str, code: int) -> None:
     assert told.refused("GET", f"{EVENTS}?{query}")[0] == code
 
 
@@ -188,7 +192,7 @@ def budget(api: Api) -> Callable[..., dict[str, Any]]:
     return make
 
 
-def test_a_budget_shows_what_is_counted_for_it(budget: Callable[..., dict[str, Any]]) -> None:
+def test_pdb_status_is_computed_from_its_matching_pods(budget: Callable[..., dict[str, Any]]) -> None:
     assert budget(minAvailable=1) == {
         "disruptionsAllowed": 1,
         "currentHealthy": 2,
@@ -197,7 +201,7 @@ def test_a_budget_shows_what_is_counted_for_it(budget: Callable[..., dict[str, A
     }
 
 
-def test_a_budget_shows_the_status_that_somebody_wrote(
+def test_written_pdb_status_overrides_the_computed_one(
     api: Api, budget: Callable[..., dict[str, Any]]
 ) -> None:
     budget(maxUnavailable=1)
@@ -210,7 +214,7 @@ def test_a_budget_shows_the_status_that_somebody_wrote(
 CLASSES = "/apis/scheduling.k8s.io/v1/priorityclasses"
 
 
-def test_every_cluster_has_two_priority_classes(api: Api) -> None:
+def test_every_cluster_has_the_two_system_priority_classes(api: Api) -> None:
     api.post(NODES, node("n1"))
     listed = api.get(CLASSES)["items"]
     assert [(each["metadata"]["name"], each["value"]) for each in listed] == [
@@ -223,7 +227,7 @@ def test_every_cluster_has_two_priority_classes(api: Api) -> None:
     assert page["items"] == listed[:1]
 
 
-def test_the_two_classes_stay_as_they_are(api: Api) -> None:
+def test_system_priority_class_cannot_be_deleted_recreated_or_revalued(api: Api) -> None:
     api.post(NODES, node("n1"))
     path = f"{CLASSES}/system-node-critical"
     shown = api.get(path)
@@ -236,7 +240,7 @@ def test_the_two_classes_stay_as_they_are(api: Api) -> None:
     assert api.served.cluster.state.position == 1
 
 
-def test_a_class_of_the_two_can_be_described_anew(api: Api) -> None:
+def test_description_of_a_system_priority_class_can_be_updated(api: Api) -> None:
     api.post(NODES, node("n1"))
     path = f"{CLASSES}/system-node-critical"
     shown = api.get(path)

@@ -34,7 +34,7 @@ def test_pruned_names_stay_until_the_next_prune(sqlite_store: Store) -> None:
 
 
 @pytest.mark.parametrize("separator", [" ", "-"], ids=["many words", "one word"])
-def test_huge_texts_take_little_memory_and_only_the_share_of_their_namespace(
+def test_huge_texts_take_little_index_memory_and_displace_no_other_names(
     sqlite_store: Store, monkeypatch: pytest.MonkeyPatch, separator: str
 ) -> None:
     monkeypatch.setattr("ganger.api.tenants.names.WORD_BURST", 100)
@@ -55,7 +55,7 @@ def test_huge_texts_take_little_memory_and_only_the_share_of_their_namespace(
     assert (index.namespaces_using("later"), index.namespaces_using("web")) == (["default"], ["other"])
 
 
-def test_any_word_may_be_a_dropped_one_until_its_event_is_forgotten() -> None:
+def test_overflowed_word_set_may_have_any_word_until_event_is_forgotten() -> None:
     words, many = BoundedWordSet(), list(map(str, range(WORD_BURST + 100)))
     for position in (1, 2):
         words.add(many, position)

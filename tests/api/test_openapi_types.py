@@ -38,18 +38,20 @@ def document(api: Api) -> Json:
     return api.get("/openapi.json")
 
 
-def _faults(document: Json, name: str, value: Any) -> list[str]:
-    """Where `value` is not what the schema `name` says."""
+def _schema_errors(document: Json, name: str, value: Any) -> list[str]:
+    """Return the errors of `value` against the schema `name`."""
     schema = {"$ref": f"#/components/schemas/{name}", "components": document["components"]}
     return [f"{each.json_path}: {each.message}" for each in Draft202012Validator(schema).iter_errors(value)]
 
 
-def _faults_of_events(document: Json, items: list[Json]) -> list[str]:
+def _event_errors(document: Json, items: list[Json]) -> list[str]:
     """Each event is compared with the schema that the discriminator names, as a client does."""
     mapping = document["components"]["schemas"]["Envelope"]["discriminator"]["mapping"]
     events = (each["event"] for each in items)
     return [
-        fault for each in events for fault in _faults(document, mapping[each["type"]].split("/")[-1], each)
+        fault
+        for each in events
+        for fault in _schema_errors(document, mapping[each["type"]].split("/")[-1], each)
     ]
 
 
@@ -93,13 +95,15 @@ def _drafts_of_all_types(*, is_full: bool) -> list[Draft]:
 
 
 @pytest.mark.parametrize("is_full", [True, False], ids=["all fields", "required fields"])
-def test_events_of_every_type_are_sent_as_described(api: Api, document: Json, is_full: bool) -> None:
+def test_log_events_of_every_type_validate_against_the_openapi_schema(
+    api: Api, document: Json, is_full: bool
+) -> None:
     items = _logged(api, _drafts_of_all_types(is_full=is_full))
     assert [each["event"]["type"] for each in items] == list(PAYLOADS)
-    assert _faults_of_events(document, items) == []
+    assert _event_errors(document, items) == []
 
 
-def test_events_of_earlier_versions_are_sent_as_described(api: Api, document: Json) -> None:
+def test_events_of_earlier_versions_validate_against_the_schema(api: Api, document: Json) -> None:
     older = {}
     for file in sorted((TESTS / "releases").glob("*/*.jsonl.zst")):
         with zstandard.open(file, "rt") as lines:
@@ -112,16 +116,18 @@ def test_events_of_earlier_versions_are_sent_as_described(api: Api, document: Js
     ]
     items = _logged(api, drafts)
     assert ("GroupAttempted", 1) in {(each["event"]["type"], each["event"]["version"]) for each in items}
-    assert _faults_of_events(document, items) == []
+    assert _event_errors(document, items) == []
 
 
-def test_hidden_events_are_sent_as_described(api: Api, document: Json, tmp_path: Path) -> None:
+def test_events_redacted_for_a_tenant_validate_against_the_schema(
+    api: Api, document: Json, tmp_path: Path
+) -> None:
     require_tokens(api, tmp_path, ada={"namespaces": ["default"]}, root={"namespaces": ["*"]})
     simulate(api)
     items = api.get(f"{BOOK}/log?limit=1000", **bearer("ada"))["items"]
     attempts = [each["event"]["payload"] for each in items if each["event"]["type"] == "GroupAttempted"]
     assert {bool(each) for each in attempts} == {True, False}
-    assert _faults_of_events(document, items) == []
+    assert _event_errors(document, items) == []
 
 
 @pytest.mark.parametrize(
@@ -129,14 +135,16 @@ def test_hidden_events_are_sent_as_described(api: Api, document: Json, tmp_path:
     [{"type": "PodBound"}, {"type": "Unknown"}, {"payload": {"at": 1}}, {"position": "1"}],
     ids=str,
 )
-def test_a_wrong_event_is_not_valid(api: Api, document: Json, change: Json) -> None:
+def test_envelope_schema_rejects_a_wrong_type_payload_or_position(
+    api: Api, document: Json, change: Json
+) -> None:
     _refuse_train(api)
     event = api.get(f"{TRAIN}/history?type=GroupAttempted")["items"][0]["event"]
-    assert _faults(document, "Envelope", event) == []
-    assert _faults(document, "Envelope", event | change) != []
+    assert _schema_errors(document, "Envelope", event) == []
+    assert _schema_errors(document, "Envelope", event | change) != []
 
 
-def test_history_why_and_report_are_sent_as_described(api: Api, document: Json) -> None:
+def test_history_why_and_report_responses_validate_against_schemas(api: Api, document: Json) -> None:
     _refuse_train(api)
     answers = {
         f"{TRAIN}/history": "LogPage",
@@ -147,12 +155,14 @@ def test_history_why_and_report_are_sent_as_described(api: Api, document: Json) 
         f"{BOOK}/report?by=job": "Report",
         f"{BOOK}/log/1": "Entry",
     }
-    assert [fault for path, name in answers.items() for fault in _faults(document, name, api.get(path))] == []
+    assert [
+        fault for path, name in answers.items() for fault in _schema_errors(document, name, api.get(path))
+    ] == []
 
 
-def test_the_settings_of_the_policy_gpu_are_sent_as_described(api: Api, document: Json) -> None:
+def test_gpu_policy_config_response_validates_against_the_schema(api: Api, document: Json) -> None:
     sent = api.client.put(f"{BOOK}/config", json={"ganger": {"policy": "gpu"}}).json()
-    assert _faults(document, "Configuration", sent) == []
+    assert _schema_errors(document, "Configuration", sent) == []
 
 
 # Descriptions
@@ -192,7 +202,7 @@ def test_every_field_of_history_why_and_report_is_described(document: Json) -> N
     assert without == [], "Write a docstring below each of these fields."
 
 
-def test_descriptions_have_the_names_and_values_of_json(document: Json) -> None:
+def test_schema_descriptions_use_json_spellings_of_names_and_null(document: Json) -> None:
     schemas = document["components"]["schemas"]
     agrees = schemas["Explanation"]["properties"]["agrees"]["description"]
     assert "`notJudged`" in agrees
@@ -209,7 +219,7 @@ def test_the_released_operation_ids_and_schema_names_stay(document: Json) -> Non
     assert set(RELEASED["schemas"]) - document["components"]["schemas"].keys() == set()
 
 
-def test_a_payload_does_not_take_the_name_of_an_answer(document: Json) -> None:
+def test_event_payload_schema_gets_a_suffix_if_a_response_has_its_name(document: Json) -> None:
     assert "until" in _reachable(document, "#/components/schemas/Timeline")["NodesHeld"]["properties"]
     of_event = _reachable(document, "#/components/schemas/NodesHeldEvent")
     assert "room" in of_event["NodesHeldPayload"]["properties"]
@@ -219,7 +229,7 @@ def test_a_payload_does_not_take_the_name_of_an_answer(document: Json) -> None:
 # A generated client
 
 
-def test_no_schema_of_items_is_a_boolean(document: Json) -> None:
+def test_no_array_schema_has_a_boolean_as_its_items(document: Json) -> None:
     """openapi-python-client refuses a whole document with such a schema."""
     assert [each for each in _objects_in(document) if isinstance(each.get("items"), bool)] == []
 

@@ -31,7 +31,9 @@ def _urls(api: Api) -> list[str]:
 @pytest.mark.parametrize("known", [0, 1], ids=["from an empty log", "from the first event"])
 @pytest.mark.parametrize("observed", [True, False], ids=["recorded", "simulated"])
 @pytest.mark.slow
-def test_no_answer_is_behind_the_log(api: Api, sqlite_store: Store, observed: bool, known: int) -> None:
+def test_every_route_reflects_events_appended_by_another_process(
+    api: Api, sqlite_store: Store, observed: bool, known: int
+) -> None:
     member = pod("late", cpu="100", group="late")
     if observed:
         Advising(sqlite_store, node("late"), group("late", 1)).see(refused(member), refused(pod("fits")))

@@ -24,21 +24,21 @@ def hourly(api: Api) -> Api:
 
 
 @pytest.mark.parametrize("route", ROUTES)
-def test_an_age_needs_no_minus(hourly: Api, route: str) -> None:
+def test_since_and_until_accept_a_duration_with_or_without_minus(hourly: Api, route: str) -> None:
     answer = hourly.client.get(f"{BOOK}/{route}?since=2.5h&until=30m")
     assert answer.status_code == 200
     assert answer.text == hourly.client.get(f"{BOOK}/{route}?since=-150m&until=-30m").text
 
 
 @pytest.mark.parametrize("route", [*ROUTES, "disagreements"])
-def test_a_bad_time_is_named_with_its_field_and_rule(hourly: Api, route: str) -> None:
+def test_invalid_until_returns_400_naming_the_parameter_and_format(hourly: Api, route: str) -> None:
     code, _, said = hourly.refused("GET", f"{BOOK}/{route}?since=2h&until=2x")
     assert code == 400
     assert said.startswith('until: Invalid value: "2x": must be a position')
 
 
 @pytest.mark.parametrize("route", ["diff", "timeline"])
-def test_from_and_to_are_other_names(hourly: Api, route: str) -> None:
+def test_from_and_to_are_aliases_of_since_and_until(hourly: Api, route: str) -> None:
     path = f"{BOOK}/{route}"
     assert hourly.get(f"{path}?from=-150m&to=90m") == hourly.get(f"{path}?since=150m&until=90m")
     assert hourly.get(f"{path}?since=150m") != hourly.get(f"{path}?since=150m&until=90m")
@@ -46,7 +46,7 @@ def test_from_and_to_are_other_names(hourly: Api, route: str) -> None:
     assert said == 'from: Invalid value: "3h": cannot be used together with since'
 
 
-def test_a_difference_needs_its_beginning(hourly: Api) -> None:
+def test_diff_route_requires_the_since_parameter(hourly: Api) -> None:
     assert hourly.refused("GET", f"{BOOK}/diff")[2] == "since: Required value (its other name is from)"
 
 
@@ -63,13 +63,13 @@ def test_the_chart_of_a_page_takes_since_and_until(hourly: Api) -> None:
     assert 'since: Invalid value: "2x"' in unescape(hourly.client.get("/ui?since=2x").text)
 
 
-def test_the_page_of_the_report_takes_an_age(hourly: Api) -> None:
+def test_report_page_accepts_durations_with_or_without_minus(hourly: Api) -> None:
     def figures(query: str) -> list[str]:
         return re.findall(r"/ganger/v1/report\?[^\"]+", hourly.client.get(f"/ui/report?{query}").text)
 
     assert figures("since=2h&until=1h") == figures("since=-2h&until=-1h") != []
 
 
-def test_find_takes_an_age_without_a_minus_for_a_name(hourly: Api) -> None:
+def test_search_treats_3d_without_minus_as_a_name_not_a_duration(hourly: Api) -> None:
     hourly.post(PODS, pod("render-3d"))
     assert hourly.client.get("/ui/find?object=3d").url.path.endswith("/pods/render-3d")

@@ -27,7 +27,7 @@ def _objects(case, moment="after"):
     return json.loads(gzip.decompress((NAMED / case / f"{moment}.json.gz").read_bytes()))["items"]
 
 
-def _watch(api, tmp_path, changes):
+def _load_changes(api, tmp_path, changes):
     file = tmp_path / "cluster.jsonl"
     file.write_text("\n".join(map(json.dumps, changes)))
     with open_file_source(file, file.name, ReadTally()) as source:
@@ -45,7 +45,7 @@ def _gpus(answer):
     }
 
 
-def _with_others_apart(objects):
+def _split_tenants(objects):
     """All jobs but `train` move to the namespace `zzteam`, and get names that begin with `zz`."""
     home = next(each["metadata"]["name"] for each in objects if each["kind"] == "Namespace")
     text = re.sub(r'\b(old|older|big)\b(?=["-])', r"zz\1", json.dumps(objects))
@@ -62,8 +62,8 @@ def _with_others_apart(objects):
 
 
 @pytest.mark.parametrize("moment", ["after", "after-v1beta1"])
-def test_the_tree_has_the_figures_and_the_jobs(api, tmp_path, moment):
-    _watch(api, tmp_path, added(*_objects("lent-no-reclaim", moment)))
+def test_quota_route_and_page_show_usage_borrowing_and_jobs_per_queue(api, tmp_path, moment):
+    _load_changes(api, tmp_path, added(*_objects("lent-no-reclaim", moment)))
     answer = api.get(f"{BOOK}/quota")
     assert list(_gpus(answer).items()) == [
         ("n04-org", "16 16 16 0 0 8"),
@@ -85,9 +85,9 @@ def test_the_tree_has_the_figures_and_the_jobs(api, tmp_path, moment):
 
 
 @pytest.mark.parametrize("case", sample(sorted(each.name for each in NAMED.iterdir()), every=4))
-def test_the_use_of_a_queue_is_what_kueue_has_counted(api, tmp_path, case):
+def test_used_and_borrowed_quota_match_the_cluster_queue_status(api, tmp_path, case):
     objects = _objects(case)
-    _watch(api, tmp_path, added(*objects))
+    _load_changes(api, tmp_path, added(*objects))
     found = {
         (queue["name"], each["flavor"], each["resource"]): (each["used"], each["borrowed"])
         for queue in api.get(f"{BOOK}/quota")["queues"]
@@ -104,7 +104,7 @@ def test_the_use_of_a_queue_is_what_kueue_has_counted(api, tmp_path, case):
     assert {key: found[key] for key in counted} == counted
 
 
-def test_a_cluster_without_queues_says_so_and_has_no_link(api):
+def test_simulated_cluster_has_a_no_queues_note_and_no_quota_link(api):
     api.served.cluster.apply([{"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n1"}}])
     assert api.get(f"{BOOK}/quota")["notes"] == [
         "This cluster is simulated, so it has no queues of Kueue, Volcano or KAI."
@@ -121,14 +121,16 @@ def test_a_cluster_without_queues_says_so_and_has_no_link(api):
         ({"LocalQueue"}, "1 Workload is not counted", "8 16 0 0 8 0"),
     ],
 )
-def test_what_was_not_read_is_said(api, tmp_path, left_out, note, figures):
-    _watch(api, tmp_path, added(*(one for one in _objects("lent-no-reclaim") if one["kind"] not in left_out)))
+def test_quota_notes_name_the_kueue_kinds_that_were_not_read(api, tmp_path, left_out, note, figures):
+    _load_changes(
+        api, tmp_path, added(*(one for one in _objects("lent-no-reclaim") if one["kind"] not in left_out))
+    )
     answer = api.get(f"{BOOK}/quota")
     assert note in " ".join(answer["notes"])
     assert _gpus(answer).get("n04-a") == figures
 
 
-def test_cohorts_in_a_cycle_have_no_figures(api, tmp_path):
+def test_cohorts_with_a_parent_cycle_get_a_note_and_no_quota_numbers(api, tmp_path):
     cohorts = [
         {
             "apiVersion": "kueue.x-k8s.io/v1beta2",
@@ -138,7 +140,7 @@ def test_cohorts_in_a_cycle_have_no_figures(api, tmp_path):
         }
         for name, parent in (("n04-org", "top"), ("top", "n04-org"))
     ]
-    _watch(api, tmp_path, added(*_objects("lent-no-reclaim"), *cohorts))
+    _load_changes(api, tmp_path, added(*_objects("lent-no-reclaim"), *cohorts))
     answer = api.get(f"{BOOK}/quota")
     assert answer["notes"] == [
         "A cycle of parentName has cohort n04-org and top. There are no figures below it."
@@ -147,11 +149,11 @@ def test_cohorts_in_a_cycle_have_no_figures(api, tmp_path):
     assert "no figures" in Page(api.client.get("/ui/quota").text).text
 
 
-def test_an_eviction_and_the_quota_before_it_are_told_after_the_jobs_are_deleted(api, tmp_path):
+def test_deleted_jobs_preemption_and_earlier_quota_use_remain_queryable(api, tmp_path):
     before, after = (_objects("preempts-newest", moment) for moment in ("before", "after"))
     jobs = [each for each in after if each["kind"] in ("Job", "Workload")]
     changes = [{"type": change, "object": each} for change in ("MODIFIED", "DELETED") for each in jobs]
-    _watch(api, tmp_path, [*added(*before), *changes])
+    _load_changes(api, tmp_path, [*added(*before), *changes])
     history = f"{BOOK}/namespaces/n41/jobs/old/history"
     for told, bookkeeping in (
         (
@@ -174,8 +176,8 @@ def test_an_eviction_and_the_quota_before_it_are_told_after_the_jobs_are_deleted
     assert [[each["job"] for each in found] for found in holders] == [["Job/n41/older", "Job/n41/old"], []]
 
 
-def test_a_tenant_sees_its_queues_and_those_above(api, tmp_path):
-    home, objects = _with_others_apart(_objects("lent-no-reclaim"))
+def test_tenant_sees_only_its_own_queues_and_their_cohorts(api, tmp_path):
+    home, objects = _split_tenants(_objects("lent-no-reclaim"))
     require_tokens(
         api, tmp_path, ada={"namespaces": [home]}, bob={"namespaces": ["idle"]}, root={"namespaces": ["*"]}
     )
@@ -184,7 +186,7 @@ def test_a_tenant_sees_its_queues_and_those_above(api, tmp_path):
         for each in objects
         if (each["metadata"].get("namespace"), each["metadata"]["name"]) != (home, "b")
     ]
-    _watch(api, tmp_path, added(*own))
+    _load_changes(api, tmp_path, added(*own))
     whole = _gpus(api.get(f"{BOOK}/quota", **ADMIN))
     assert _gpus(api.get(f"{BOOK}/quota", **READER)) == {name: whole[name] for name in ("n04-org", "n04-a")}
     assert api.client.get(f"{BOOK}/quota?queue=n04-b", headers=READER).status_code == 404
@@ -194,9 +196,9 @@ def test_a_tenant_sees_its_queues_and_those_above(api, tmp_path):
 
 
 def test_a_tenant_does_not_learn_which_job_has_preempted_its_own(api, tmp_path):
-    _, objects = _with_others_apart(_objects("preempts-newest"))
+    _, objects = _split_tenants(_objects("preempts-newest"))
     require_tokens(api, tmp_path, ada={"namespaces": ["zzteam"]}, root={"namespaces": ["*"]})
-    _watch(api, tmp_path, added(*objects))
+    _load_changes(api, tmp_path, added(*objects))
     history = f"{BOOK}/namespaces/zzteam/jobs/zzold/history"
     assert "preempted by Job n41/train" in api.client.get(f"{history}?view=story", headers=ADMIN).text
     story, events = (api.client.get(history + view, headers=READER).text for view in ("?view=story", ""))
@@ -213,10 +215,10 @@ WITH_OTHERS = [
 
 
 @pytest.mark.parametrize("case", sample(WITH_OTHERS, every=12))
-def test_a_tenant_reads_figures_and_causes_but_no_name_of_another_job(api, tmp_path, case):
-    home, objects = _with_others_apart(_objects(case))
+def test_tenant_gets_quota_numbers_and_causes_but_no_foreign_job_names(api, tmp_path, case):
+    home, objects = _split_tenants(_objects(case))
     require_tokens(api, tmp_path, ada={"namespaces": [home]}, root={"namespaces": ["*"]})
-    _watch(api, tmp_path, added(*objects))
+    _load_changes(api, tmp_path, added(*objects))
     kind, name = json.loads((NAMED / case / "truth.json").read_text())["probe"].split("/")
     job = f"/namespaces/{home}/{kind}s/{name}"
     for url in (f"{BOOK}/quota", "/ui/quota", f"{BOOK}{job}/why", f"{BOOK}{job}/history", f"/ui{job}"):

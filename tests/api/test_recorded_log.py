@@ -1,4 +1,4 @@
-"""A server changes no recorded log, and tells of its gaps."""
+"""A server changes no recorded log, and shows its gaps."""
 
 from typing import Any
 
@@ -33,7 +33,7 @@ def _record(api: Api) -> EventLog:
         ("DELETE", PODS, None),
     ],
 )
-def test_writes_are_refused(api: Api, method: str, path: str, body: Any) -> None:
+def test_writes_to_a_recorded_cluster_return_403(api: Api, method: str, path: str, body: Any) -> None:
     log = _record(api)
     headers = {"content-type": "application/merge-patch+json"} if method == "PATCH" else {}
     code, _, message = api.refused(method, path, json=body, headers=headers)
@@ -41,14 +41,14 @@ def test_writes_are_refused(api: Api, method: str, path: str, body: Any) -> None
     assert "is a record of a cluster that another scheduler runs" in message
 
 
-def test_a_worker_that_was_there_first_schedules_nothing(api: Api) -> None:
+def test_worker_started_before_the_recorder_schedules_nothing(api: Api) -> None:
     worker = Worker(api.served.cluster)
     log = _record(api)
     worker.settle(api.clock)
     assert log.head().position == 3
 
 
-def test_pages_and_the_queue_tell_of_a_gap(api: Api) -> None:
+def test_pages_and_queue_route_warn_of_a_recording_gap(api: Api) -> None:
     record = Advising(api.served.cluster.log.store, pod("p"))
     before = record.cluster.position
     record.see(node("n1"))

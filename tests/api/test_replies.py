@@ -12,7 +12,7 @@ from ganger.api.replies import json_reply
         pytest.param("größer", b'299 - "gr\\xf6\\xdfer"', id="ASCII only"),
     ],
 )
-def test_a_warning_is_one_header(text: str, expected: bytes) -> None:
+def test_each_warning_becomes_one_escaped_ascii_header(text: str, expected: bytes) -> None:
     reply = json_reply({}, warnings=[text, "another"])
     assert [value for name, value in reply.raw_headers if name == b"warning"] == [
         expected,
@@ -29,7 +29,7 @@ def test_a_warning_is_one_header(text: str, expected: bytes) -> None:
         pytest.param(["a" * 5000], [f"{'a' * 1000}..."], id="a long one"),
     ],
 )
-def test_warnings_have_room_in_a_header(warnings: list[str], said: list[str]) -> None:
+def test_too_many_or_too_long_warnings_are_truncated(warnings: list[str], said: list[str]) -> None:
     reply = json_reply({}, warnings=warnings)
     assert [value for name, value in reply.raw_headers if name == b"warning"] == [
         f'299 - "{text}"'.encode() for text in said

@@ -11,7 +11,7 @@ REPORT = f"{BOOK}/report"
 
 
 @pytest.mark.parametrize("by", ["namespace", "queue", "size", "model", "label=team", "job"])
-def test_a_tenant_gets_the_totals_of_the_own_jobs(api, tmp_path, by):
+def test_report_for_a_tenant_counts_only_its_own_jobs(api, tmp_path, by):
     require_tokens(api, tmp_path, ada={"namespaces": ["default"]}, root={"namespaces": ["*"]})
     theirs = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "zz"}}
     pods = pod("zzrun", namespace="zz", gpu=5), pod("run", gpu=1), pod("large", gpu=8)
@@ -32,6 +32,6 @@ def test_a_tenant_gets_the_totals_of_the_own_jobs(api, tmp_path, by):
 @pytest.mark.parametrize(
     "query", ["by=team", "by=label=", "since=soon", "until=x", "since=-1h&until=-2h", "at=1"]
 )
-def test_a_refusal_names_the_parameter(api, query):
+def test_invalid_report_query_returns_400_naming_the_parameter(api, query):
     reply = api.client.get(f"{REPORT}?{query}")
     assert (reply.status_code, reply.json()["message"].partition(":")[0]) == (400, query.partition("=")[0])

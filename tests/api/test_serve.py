@@ -10,13 +10,15 @@ from pathlib import Path
 import httpx2
 import pytest
 
-from support.commands.serving import GANGER, TIMEOUT_S, Server, serving, start
+from support.commands.serving import GANGER, TIMEOUT_S, Server, serving, start_server
 from support.objects.build import group, node, pod
 from support.running.api_world import BOOK, GROUPS, NODES, PODS
 
 
 @pytest.mark.sampled(every=2)
-def test_a_gang_from_its_refusal_to_its_end(tmp_path: Path, location: str) -> None:
+def test_pending_gang_survives_a_server_kill_and_is_bound_after_restart(
+    tmp_path: Path, location: str
+) -> None:
     with serving(tmp_path, store=location) as server:
         server.post(GROUPS, group("g", min_count=2))
         server.post(PODS, pod("a", cpu="8", group="g"), pod("b", cpu="8", group="g"))
@@ -43,7 +45,7 @@ def test_a_gang_from_its_refusal_to_its_end(tmp_path: Path, location: str) -> No
         assert server.stop() == 0
 
 
-def test_what_was_acknowledged_survives_a_kill(tmp_path: Path) -> None:
+def test_acknowledged_writes_survive_a_server_kill(tmp_path: Path) -> None:
     acknowledged: dict[str, str] = {}
     enough = threading.Event()
 
@@ -79,8 +81,8 @@ def test_what_was_acknowledged_survives_a_kill(tmp_path: Path) -> None:
         assert server.stop() == 0
 
 
-def test_a_signal_right_after_its_first_line_stops_it(tmp_path: Path) -> None:
-    with start(tmp_path) as process:
+def test_sigterm_right_after_startup_stops_the_server_with_exit_0(tmp_path: Path) -> None:
+    with start_server(tmp_path) as process:
         try:
             assert "serving" in process.stderr.readline()
             process.terminate()
@@ -91,7 +93,7 @@ def test_a_signal_right_after_its_first_line_stops_it(tmp_path: Path) -> None:
 
 @pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-def test_it_stops_while_somebody_follows(tmp_path: Path, number: int) -> None:
+def test_signal_stops_the_server_cleanly_despite_an_open_log_stream(tmp_path: Path, number: int) -> None:
     with serving(tmp_path) as server:
         server.post(NODES, node("n"))
         headers = {"Accept": "text/event-stream"}
@@ -105,7 +107,7 @@ def test_it_stops_while_somebody_follows(tmp_path: Path, number: int) -> None:
         server.follow_until("PodBound")
 
 
-def test_it_answers_to_the_names_that_it_is_given(tmp_path: Path) -> None:
+def test_allowed_host_option_admits_only_those_hosts_and_localhost(tmp_path: Path) -> None:
     names = ("--allowed-host", "ganger.example.com", "--allowed-host", "gpu-box")
     with serving(tmp_path, "--no-worker", *names) as server:
         codes = {
@@ -115,7 +117,7 @@ def test_it_answers_to_the_names_that_it_is_given(tmp_path: Path) -> None:
     assert list(codes.values()) == [200, 200, 200, 403]
 
 
-def test_without_a_worker_nothing_is_decided(tmp_path: Path) -> None:
+def test_no_worker_server_leaves_scheduling_to_a_separate_ganger_run(tmp_path: Path) -> None:
     with serving(tmp_path, "--no-worker") as server:
         server.post(NODES, node("n"))
         server.post(PODS, pod("p", cpu="1"))
@@ -128,30 +130,30 @@ def test_without_a_worker_nothing_is_decided(tmp_path: Path) -> None:
         assert outcomes[:3] == ["user", "user", "scheduler"]
 
 
-def test_a_wrong_byte_stops_it_at_thestart(tmp_path: Path) -> None:
+def test_corrupt_log_makes_serve_exit_2_naming_the_position(tmp_path: Path) -> None:
     with serving(tmp_path, "--no-worker") as server:
         server.post(NODES, node("n1"), node("n2"), node("n3"))
         assert server.stop() == 0
     with sqlite3.connect(tmp_path / "ganger.db") as connection:
         connection.execute("UPDATE events SET line = replace(line, 'n2', 'n9') WHERE position = 2")
     connection.close()
-    process = start(tmp_path)
+    process = start_server(tmp_path)
     _, told = process.communicate(timeout=TIMEOUT_S)
     assert process.returncode == 2
     assert "position 2" in told
     assert "Traceback" not in told
 
 
-def test_an_address_that_is_taken(tmp_path: Path) -> None:
+def test_port_in_use_makes_serve_exit_2_without_a_traceback(tmp_path: Path) -> None:
     with serving(tmp_path, "--no-worker") as server:
-        process = start(tmp_path, "--no-worker", "--port", str(server.client.base_url.port))
+        process = start_server(tmp_path, "--no-worker", "--port", str(server.client.base_url.port))
         _, told = process.communicate(timeout=TIMEOUT_S)
     assert process.returncode == 2
     assert "cannot listen on 127.0.0.1:" in told
     assert "Traceback" not in told
 
 
-def test_a_lost_store_is_told_without_its_password(tmp_path, postgres, postgres_url):
+def test_database_outage_is_reported_with_the_password_masked(tmp_path, postgres, postgres_url):
     database = postgres_url.partition("?")[0].rpartition("/")[2]
     with serving(tmp_path, store=f"{postgres_url}&password=hunter2&sslpassword=hunter2") as server:
         postgres.execute(f"ALTER DATABASE {database} ALLOW_CONNECTIONS false")

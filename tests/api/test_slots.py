@@ -60,7 +60,7 @@ SHORT = [
 ]
 
 
-def test_without_a_slot_nothing_that_takes_long_is_answered_and_all_else_is(api: Api) -> None:
+def test_without_a_free_slot_slow_routes_return_429_and_fast_ones_200(api: Api) -> None:
     api.post(NODES, node("n"))
     api.post(GROUPS, group("g", min_count=1))
     api.post(PODS, pod("p"))
@@ -75,7 +75,7 @@ def test_without_a_slot_nothing_that_takes_long_is_answered_and_all_else_is(api:
     assert {path: api.client.request(*path).status_code for path in LONG} == dict.fromkeys(LONG, 200)
 
 
-def test_who_finds_no_slot_is_told_while_others_are_answered(
+def test_second_slow_request_gets_429_while_the_only_slot_is_busy(
     api: Api, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     api.post(NODES, node("n"))
@@ -106,7 +106,7 @@ def test_who_finds_no_slot_is_told_while_others_are_answered(
 
 
 @pytest.mark.parametrize("known_by", ["token", "address"])
-def test_the_slow_questions_of_one_reader_leave_a_slot_for_another(
+def test_slow_requests_of_one_user_leave_a_slot_for_another_user(
     api: Api, monkeypatch: pytest.MonkeyPatch, tmp_path: Path, known_by: str
 ) -> None:
     api.post(NODES, node("n"))
@@ -209,7 +209,7 @@ async def _settled() -> None:
     st.integers(0, 3),
     st.lists(st.tuples(st.sampled_from(["comes", "ends", "leaves"]), st.integers(0, 9)), max_size=30),
 )
-def test_slots_are_never_overtaken_nor_lost(
+def test_slots_are_granted_in_arrival_order_and_never_leak(
     answered: int, waiting: int, moves: list[tuple[str, int]]
 ) -> None:
     """In any order of moves, as many are answered as can be, in the order in which they came."""
@@ -240,7 +240,7 @@ def test_slots_are_never_overtaken_nor_lost(
     asyncio.run(play())
 
 
-def test_a_reader_waits_behind_few_of_the_questions_that_others_have_sent() -> None:
+def test_new_user_gets_a_slot_ahead_of_other_users_request_backlogs() -> None:
     async def play() -> list[object]:
         slots, answered = Slots(made=3, waiting=12), []
         clients = [Client(slots, reader) for reader in ["ada"] * 14 + ["bob"] * 14 + ["eve"]]

@@ -20,7 +20,7 @@ def moved(api: Api) -> Api:
     return api
 
 
-def test_moments(moved: Api) -> None:
+def test_timeline_samples_resource_use_and_job_counts_at_even_steps(moved: Api) -> None:
     found = moved.get(f"{BOOK}/timeline?points=3")
 
     assert found["stepSeconds"] == 5
@@ -34,7 +34,7 @@ def test_moments(moved: Api) -> None:
     assert moved.get(f"{BOOK}/state?at={last['position']}")
 
 
-def test_an_object(moved: Api) -> None:
+def test_timeline_of_a_pod_lists_its_attempts_and_the_jobs_using_its_gpus(moved: Api) -> None:
     found = moved.get(f"{BOOK}/timeline?object=pod/big")
 
     assert found["object"] == "Pod/default/big"
@@ -55,7 +55,9 @@ def test_an_object(moved: Api) -> None:
         pytest.param("object=pod/none", 404, '"none" not found', id="no such object"),
     ],
 )
-def test_refusals(moved: Api, query: str, code: int, told: str) -> None:
+def test_timeline_rejects_invalid_ranges_points_and_unknown_objects(
+    moved: Api, query: str, code: int, told: str
+) -> None:
     found, _, message = moved.refused("GET", f"{BOOK}/timeline?{query}")
 
     assert found == code

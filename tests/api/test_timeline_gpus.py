@@ -9,7 +9,7 @@ from ganger.history.timeline import build_timeline
 from ganger.report import gpu_time_series
 from ganger.report.gpu_time_series import timeline_with_gpus
 from support.objects.build import node, pod
-from support.objects.mixed_gpus import job_with, supply
+from support.objects.mixed_gpus import job_with, node_objects
 from support.running.api_world import BOOK, NODES, PODS, Api
 from support.running.observed import added, observed
 from support.running.tokens import bearer, require_tokens
@@ -27,27 +27,29 @@ def sliced(api: Api) -> Api:
     return api
 
 
-def test_cards_beside_the_resources(sliced: Api) -> None:
+def test_timeline_reports_physical_cards_beside_time_sliced_resources(sliced: Api) -> None:
     first, *_, last = sliced.get(f"{BOOK}/timeline?points=3")["moments"]
     assert first["gpus"] == {"allocatable": 2, "inUse": 0.25, "waiting": 0}
     assert last["gpus"] == {"allocatable": 2, "inUse": 0.25, "waiting": 2}
     assert last["resources"]["nvidia.com/gpu"] == {"allocatable": 8, "inUse": 1, "waiting": 8}
 
 
-def test_the_page_shows_them_first(sliced: Api) -> None:
+def test_home_page_chart_defaults_to_physical_gpu_cards(sliced: Api) -> None:
     assert "0.25 of 2 GPU cards in use, 2 waiting" in sliced.client.get("/ui").text
     assert "1 of 8 GPUs in use, 8 waiting" in sliced.client.get("/ui?resource=nvidia.com/gpu").text
 
 
 @pytest.mark.parametrize(("phases", "is_shown"), [((), True), (("Unbound",) * 3, False)])
-def test_people_see_them_where_they_differ(phases, is_shown, tmp_path) -> None:
-    with observed(tmp_path, added(*supply("whole"), *job_with("whole", "a", 3, *phases))) as cluster:
+def test_text_timeline_shows_gpu_cards_only_if_they_differ_from_resources(phases, is_shown, tmp_path) -> None:
+    with observed(tmp_path, added(*node_objects("whole"), *job_with("whole", "a", 3, *phases))) as cluster:
         found = timeline_with_gpus(cluster, build_timeline(cluster))
     assert msgspec.to_builtins(found.moments[-1].gpus) == {"allocatable": 8, "inUse": 0, "waiting": 6}
     assert ("GPU cards  0 of 8 in use, 6 waiting" in render_timeline(found).plain) is is_shown
 
 
-def test_a_long_fold_must_be_asked_for_once(sliced: Api, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_costly_gpu_series_is_omitted_until_requested_once(
+    sliced: Api, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(gpu_time_series, "MAX_PROJECTION_COST", 3)
     found = sliced.get(f"{BOOK}/timeline")
     assert "gpus" not in found["moments"][-1]
@@ -59,7 +61,7 @@ def test_a_long_fold_must_be_asked_for_once(sliced: Api, monkeypatch: pytest.Mon
     assert "gpus" in sliced.get(f"{BOOK}/timeline")["moments"][-1]
 
 
-def test_a_guessed_share_is_named_while_its_node_exists(api: Api) -> None:
+def test_note_on_unknown_vgpu_share_appears_only_while_its_node_exists(api: Api) -> None:
     virtual = node("n1")
     virtual["status"]["allocatable"]["volcano.sh/vgpu-number"] = "10"
     api.post(NODES, virtual)
@@ -74,7 +76,7 @@ def test_a_guessed_share_is_named_while_its_node_exists(api: Api) -> None:
     assert not api.get(f"{BOOK}/timeline?since=-5s").get("notes")
 
 
-def test_a_tenant_gets_none(sliced: Api, tmp_path) -> None:
+def test_tenant_gets_no_gpu_card_series(sliced: Api, tmp_path) -> None:
     require_tokens(sliced, tmp_path, ada={"namespaces": ["other"]})
     found = sliced.client.get(f"{BOOK}/timeline?gpus=true", headers=bearer("ada")).json()
     assert "gpus" not in found["moments"][-1]

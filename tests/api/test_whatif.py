@@ -22,7 +22,7 @@ def _ask(api: Api, question: Any) -> Any:
     return reply.json()
 
 
-def test_one_node_more(full: Api) -> None:
+def test_whatif_with_an_extra_node_schedules_the_gang_and_logs_nothing(full: Api) -> None:
     head = full.get(f"{BOOK}/log/head")
     found = _ask(full, {"apply": [node("n2", cpu="1")]})
 
@@ -33,7 +33,7 @@ def test_one_node_more(full: Api) -> None:
     assert full.get(f"{BOOK}/log/head") == head
 
 
-def test_at_a_past_moment(full: Api) -> None:
+def test_whatif_at_a_past_position_applies_changes_and_replays_requests(full: Api) -> None:
     found = _ask(
         full,
         {
@@ -58,7 +58,7 @@ def test_at_a_past_moment(full: Api) -> None:
     assert found["differences"][0]["with"]["nodes"] == {"default/a": "n2", "default/b": "n2"}
 
 
-def test_a_node_is_deleted_under_a_member_of_a_gang(full: Api) -> None:
+def test_whatif_node_deletion_orphans_a_pod_and_puts_gang_below_minimum(full: Api) -> None:
     full.post(NODES, node("n2", cpu="1"))
     full.settle()
     found = _ask(full, {"delete": [{"kind": "Node", "name": "n2"}]})
@@ -71,7 +71,7 @@ def test_a_node_is_deleted_under_a_member_of_a_gang(full: Api) -> None:
     assert found["taintEvictions"] == []
 
 
-def test_a_fork_that_is_kept(full: Api) -> None:
+def test_whatif_save_stores_the_fork_as_a_new_cluster_once(full: Api) -> None:
     _ask(full, {"apply": [node("n2", cpu="1")], "save": "try"})
 
     assert full.get(f"/clusters/try{BOOK}/namespaces/default/podgroups/g/why")["verdict"] == "Scheduled"
@@ -105,14 +105,16 @@ def test_a_fork_that_is_kept(full: Api) -> None:
         pytest.param({"apply": [node("N")]}, 422, 'Node "N" is invalid', id="not admitted"),
     ],
 )
-def test_refusals(full: Api, question: Any, code: int, told: str) -> None:
+def test_whatif_rejects_invalid_requests_with_the_reason(
+    full: Api, question: Any, code: int, told: str
+) -> None:
     found, _, message = full.refused("POST", f"{BOOK}/whatif", json=question)
 
     assert found == code
     assert told in message
 
 
-def test_nodes_are_added_cordoned_and_drained(full: Api) -> None:
+def test_whatif_add_cordon_and_drain_report_which_jobs_start_or_stop(full: Api) -> None:
     full.post(PODS, pod("bare", node="n1"))
     full.settle()
     found = _ask(full, {"addNodes": [{"count": 3, "like": "n1"}], "cordon": ["n1-1"], "drain": ["n1"]})

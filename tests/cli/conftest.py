@@ -3,7 +3,7 @@ from pathlib import Path
 
 import pytest
 
-from support.commands.cli_world import SETTINGS, Ganger, MemoryCluster, write_book
+from support.commands.cli_world import SETTINGS, Ganger, MemoryCluster, sample_cluster
 
 
 @pytest.fixture
@@ -24,6 +24,6 @@ def ganger(folder: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest
 @pytest.fixture
 def book(folder: Path) -> Iterator[MemoryCluster]:
     """A cluster in `folder` with something of everything."""
-    book = write_book(folder)
+    book = sample_cluster(folder)
     yield book
     book.store.close()

@@ -20,7 +20,7 @@ from ganger.worker.pool import Pool
 MANY = 50
 
 
-def interrupt(number: int, line: int, seed: int) -> None:
+def schedule_signals(number: int, line: int, seed: int) -> None:
     """Have this process interrupted from the start of its worker on."""
     left = line
 
@@ -55,7 +55,7 @@ def main(store: str) -> None:
     for task in sys.stdin:
         child = os.fork()
         if child == 0:
-            interrupt(*map(int, task.split()))
+            schedule_signals(*map(int, task.split()))
             os._exit(run(["--store", store, "run"]))
         _, status = os.waitpid(child, 0)
         print(os.waitstatus_to_exitcode(status), flush=True)

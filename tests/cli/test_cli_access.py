@@ -25,12 +25,14 @@ from support.running.tokens import token_of, write_tokens
         (["--read-only"], "ganger.db"),
     ],
 )
-def test_a_server_which_must_not_start(ganger: Ganger, folder: Path, words: list[str], said: str) -> None:
+def test_serve_refuses_to_start_with_unsafe_or_invalid_access_options(
+    ganger: Ganger, folder: Path, words: list[str], said: str
+) -> None:
     assert said in ganger.error("serve", "--port", "0", *words)
     assert not list(folder.iterdir())
 
 
-def test_a_tenant_asks_a_read_only_server_over_tls(
+def test_tenant_cli_needs_ca_and_token_and_only_reads_its_namespace(
     ganger: Ganger, book: MemoryCluster, folder: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     authority = trustme.CA()
@@ -61,7 +63,7 @@ def test_a_tenant_asks_a_read_only_server_over_tls(
     assert book.cluster.log.head() == before
 
 
-def test_commands_read_answers_with_hidden_objects(
+def test_cli_renders_redacted_server_responses_without_error(
     ganger: Ganger, book: MemoryCluster, folder: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     theirs = pod("zzruns", node="shared", namespace="zzteam"), pod("zzwaits", cpu="99", namespace="zzteam")

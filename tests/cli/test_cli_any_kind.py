@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from support.api_servers.scripted_api_server import (
     ScriptedApiServer,
-    made,
+    http_reply,
     recorded_body,
     small_cluster,
     write_kubeconfig,
@@ -71,7 +71,9 @@ FAULTS = [
     phases=st.lists(st.sampled_from(["Pending", "Failed", "Succeeded"]), max_size=2),
     data=st.data(),
 )
-def test_a_fault_between_a_job_and_its_pods_is_shown(ganger, folder, kinds, fault, phases, data) -> None:
+def test_why_shows_a_fault_of_any_owner_between_a_job_and_its_pods(
+    ganger, folder, kinds, fault, phases, data
+) -> None:
     """Without a `fault` in a status, it is a Warning Event."""
     line = [custom(kind, status={"phase": "Running"}) for kind in kinds]
     for owner, child in pairwise(line):
@@ -87,7 +89,7 @@ def test_a_fault_between_a_job_and_its_pods_is_shown(ganger, folder, kinds, faul
 
 
 @pytest.mark.parametrize(("phase", "code"), [("Pending", 1), ("Running", 0)])
-def test_a_warning_is_shown_beside_pods_that_do_not_run(ganger, folder, phase, code) -> None:
+def test_why_shows_a_jobs_warning_event_only_if_its_pods_are_not_running(ganger, folder, phase, code) -> None:
     job = jobs.batch_job()
     told = why(ganger, folder, "job/train", job, pod("a", job, phase), warning(job))
     assert (told.code, MESSAGE in told.out) == (code, bool(code)), told.out
@@ -105,40 +107,42 @@ def test_a_warning_is_shown_beside_pods_that_do_not_run(ganger, folder, phase, c
         pytest.param({"status": {"conditions": 3}}, 1, "status.conditions: Invalid value", id="wrong type"),
     ],
 )
-def test_a_job_without_pods(ganger, folder, fields, code, text) -> None:
+def test_why_explains_a_custom_job_without_pods_from_its_spec_and_status(
+    ganger, folder, fields, code, text
+) -> None:
     told = why(ganger, folder, "sweeps.lab.example.com/train", custom("Sweep", **fields))
     assert (told.code, text in " ".join(told.out.split())) == (code, True), told.out
     assert "not enough" not in told.out
     assert "(tested)" not in told.out
 
 
-def test_pods_that_have_succeeded_do_not_show_that_it_wants_no_more(ganger, folder) -> None:
+def test_running_custom_job_with_only_succeeded_pods_is_undetermined(ganger, folder) -> None:
     sweep = custom("Sweep", status={"phase": "Running"})
     told = why(ganger, folder, "sweep/train", sweep, pod("first", sweep, "Succeeded"))
     assert (told.code, "does not tell ganger" in " ".join(told.out.split())) == (1, True), told.out
 
 
-def test_a_redacted_object_says_nothing(ganger, folder) -> None:
+def test_redacted_custom_job_with_a_running_pod_is_not_listed_as_waiting(ganger, folder) -> None:
     sweep = custom("Sweep", status={"phase": "Running"})
     assert ganger("log", "import", save(folder / "cluster.json", NODE, sweep, pod("first", sweep))).code == 0
     assert ganger("log", "export", "--redact", str(folder / "log.jsonl")).code == 0
     assert ganger("why", "-A", "-f", str(folder / "log.jsonl")).code == 0
 
 
-def test_owners_in_a_cycle(ganger, folder) -> None:
+def test_why_reports_a_cycle_of_owner_references(ganger, folder) -> None:
     first, second = custom("Sweep", status={}), custom("Trial", status={})
     told = why(ganger, folder, "sweep/train", owned(first, second), owned(second, first))
     assert (told.code, "cycle" in told.out) == (1, True), told.out
 
 
-def test_it_lacks_what_its_children_lack(ganger, folder) -> None:
+def test_appwrapper_has_not_started_while_its_child_job_lacks_pods(ganger, folder) -> None:
     top = custom("AppWrapper", api="workload.codeflare.dev/v1beta2", status={"phase": "Running"})
     job = jobs.batch_job(by=top, parallelism=2)
     assert "2 wanted, 1 created" in why(ganger, folder, "appwrapper/train", top, job, pod("a", job)).out
     assert why(ganger, folder, "appwrapper/train", top, job, pod("a", job), pod("b", job)).code == 0
 
 
-def test_only_what_owns_a_part_of_a_job_is_a_job(ganger, folder) -> None:
+def test_why_all_lists_custom_owners_of_pods_but_not_unrelated_objects(ganger, folder) -> None:
     sweep = custom("Sweep", status=FAULT)
     objects = NODE, sweep, pod("a", sweep), custom("Dashboard", "board", status=FAULT)
     told = ganger("why", "-A", "-f", save(folder / "cluster.json", *objects))
@@ -146,7 +150,7 @@ def test_only_what_owns_a_part_of_a_job_is_a_job(ganger, folder) -> None:
 
 
 @pytest.mark.parametrize(("kind", "code"), [("StreamCluster", 1), ("StreamTemplate", 0)])
-def test_what_describes_pods_is_a_job_in_any_api_group(ganger, folder, kind, code) -> None:
+def test_custom_kind_with_replicas_counts_as_a_job_unless_a_template(ganger, folder, kind, code) -> None:
     stream = custom(kind, api="streams.k8s.io/v1", spec={"workers": {"replicas": 2}})
     file = save(folder / "cluster.json", NODE, stream, job := jobs.batch_job("other"), pod("a", job))
     told = ganger("why", "-n", "team", "-f", file)
@@ -161,7 +165,9 @@ def test_what_describes_pods_is_a_job_in_any_api_group(ganger, folder, kind, cod
         ("PodInitializing", "Running", 0, "has started"),
     ],
 )
-def test_a_step_of_a_workflow(ganger, folder, message, phase, code, text) -> None:
+def test_why_reports_a_pending_argo_workflow_step_only_if_it_is_blocked(
+    ganger, folder, message, phase, code, text
+) -> None:
     steps = {f"done-{number}": {"phase": "Succeeded", "message": "x" * 99} for number in range(3000)}
     status = {"phase": "Running", "nodes": steps | {"next": {"phase": "Pending", "message": message}}}
     flow = custom("Workflow", api="argoproj.io/v1alpha1", status=status)
@@ -173,13 +179,13 @@ def test_a_step_of_a_workflow(ganger, folder, message, phase, code, text) -> Non
 @pytest.mark.parametrize(
     ("kind", "field"), [("TFJob", "tf"), ("XGBoostJob", "xgb"), ("PaddleJob", "paddle"), ("JAXJob", "jax")]
 )
-def test_the_jobs_of_the_training_operator(ganger, folder, kind, field) -> None:
+def test_why_reads_suspend_and_replicas_of_training_operator_jobs(ganger, folder, kind, field) -> None:
     spec = {f"{field}ReplicaSpecs": {"Worker": {"replicas": 2, "template": TEMPLATE}}}
-    told = why(ganger, folder, f"{kind}/train", jobs.made(kind, runPolicy={"suspend": True}, **spec))
+    told = why(ganger, folder, f"{kind}/train", jobs.new_job(kind, runPolicy={"suspend": True}, **spec))
     assert (told.code, "it is suspended" in told.out, "2 wanted" in told.out) == (1, True, True)
 
 
-def test_a_workflow_is_not_applied(ganger, folder) -> None:
+def test_apply_rejects_an_argo_workflow_for_unknown_pod_requests(ganger, folder) -> None:
     file = save(folder / "flow.json", custom("Workflow", api="argoproj.io/v1alpha1"))
     assert "does not say what its Pods request" in ganger.error("apply", "-f", file)
 
@@ -187,8 +193,8 @@ def test_a_workflow_is_not_applied(ganger, folder) -> None:
 # At an API server
 
 
-def lab() -> ScriptedApiServer:
-    """A Sweep has made a Trial, which tells of a fault and has a Pod."""
+def lab_server() -> ScriptedApiServer:
+    """Return an API server in which a Sweep owns a Trial, which reports a fault and has a Pod."""
     sweep = custom("Sweep", spec={"script": "hunter2"}, status={"phase": "Running"})
     trial = owned(custom("Trial", status=FAULT), sweep)
     member = pod(
@@ -212,15 +218,15 @@ def lab() -> ScriptedApiServer:
     groups = json.loads(recorded_body("discovery/aggregated-apis"))
     versions = [{"version": "v3", "resources": resources}]
     groups["items"].append({"metadata": {"name": "lab.example.com"}, "versions": versions})
-    server = small_cluster(ScriptedApiServer()).answer("/apis", made(groups))
-    server.answer("/api/v1/pods", made({"items": [member]}))
+    server = small_cluster(ScriptedApiServer()).answer("/apis", http_reply(groups))
+    server.answer("/api/v1/pods", http_reply({"items": [member]}))
     for inside in ("", "/namespaces/team"):
-        server.answer(f"/apis/{API}{inside}/sweeps", made({"items": [sweep]}))
-    return server.answer(f"/apis/{API}/namespaces/team/trials", made({"items": [trial]}))
+        server.answer(f"/apis/{API}{inside}/sweeps", http_reply({"items": [sweep]}))
+    return server.answer(f"/apis/{API}/namespaces/team/trials", http_reply({"items": [trial]}))
 
 
-def test_the_server_tells_which_kind_is_meant(ganger: Ganger, folder: Path) -> None:
-    with lab().running() as server:
+def test_why_resolves_custom_kinds_by_discovery_and_never_lists_secrets(ganger: Ganger, folder: Path) -> None:
+    with lab_server().running() as server:
         access = "--kubeconfig", str(write_kubeconfig(folder, server.url)), "-n", "team"
         told = ganger("why", "sweep/train", *access)
         assert (told.code, MESSAGE in told.out) == (1, True), told.out
@@ -235,9 +241,9 @@ def test_the_server_tells_which_kind_is_meant(ganger: Ganger, folder: Path) -> N
         assert (refused.code, "needs `list` on sweeps.lab.example.com" in refused.err) == (2, True)
 
 
-def test_a_dump_answers_as_the_server_does(ganger: Ganger, folder: Path) -> None:
+def test_why_gives_the_same_output_from_a_dump_as_from_the_api_server(ganger: Ganger, folder: Path) -> None:
     file = folder / "dump.json"
-    with lab().running() as server:
+    with lab_server().running() as server:
         server.forbid("resourcequotas")
         access = "--kubeconfig", str(write_kubeconfig(folder, server.url))
         live = ganger("why", "sweep/train", "-n", "team", "--level", "2", *access)
@@ -254,10 +260,10 @@ def test_a_dump_answers_as_the_server_does(ganger: Ganger, folder: Path) -> None
 
 def test_a_dump_has_the_owners_of_pods_and_the_kinds_that_are_asked_for(ganger: Ganger, folder: Path) -> None:
     file, agent = folder / "dump.json", custom("DaemonSet", "agent", api="apps/v1")
-    with lab().running() as server:
-        server.answer(f"/apis/{API}/dashboards", made({"items": [custom("Dashboard", "board")]}))
-        server.answer("/api/v1/pods", made({"items": [pod("agent-1", agent)]}))
-        server.answer("/apis/apps/v1/namespaces/team/daemonsets", made({"items": [agent]}))
+    with lab_server().running() as server:
+        server.answer(f"/apis/{API}/dashboards", http_reply({"items": [custom("Dashboard", "board")]}))
+        server.answer("/api/v1/pods", http_reply({"items": [pod("agent-1", agent)]}))
+        server.answer("/apis/apps/v1/namespaces/team/daemonsets", http_reply({"items": [agent]}))
         dump = "dump", "-o", str(file), "--kubeconfig", str(write_kubeconfig(folder, server.url))
         assert "did you mean sweeps.lab.example.com?" in ganger.error(*dump, "--also", "swep")
         for word in ("secrets", "cm", "SealedSecret"):
@@ -294,7 +300,9 @@ def test_a_dump_that_fails_leaves_the_old_file(ganger: Ganger, folder: Path) -> 
         ("jobs.json", '{"kind": "List", "items": [{"kind": "Job"', 2),
     ],
 )
-def test_a_broken_file_of_a_bundle_counts_if_it_is_needed(ganger, folder, name, content, code) -> None:
+def test_broken_file_in_a_bundle_is_fatal_only_if_its_kind_is_needed(
+    ganger, folder, name, content, code
+) -> None:
     (bundle := folder / "bundle").mkdir()
     save(bundle / "cluster.json", NODE, job := jobs.batch_job(), pod("a", job))
     (bundle / name).write_text(content)
@@ -303,7 +311,7 @@ def test_a_broken_file_of_a_bundle_counts_if_it_is_needed(ganger, folder, name, 
 
 
 @pytest.mark.parametrize("is_said", [True, False], ids=["the scheduler says so", "an empty list"])
-def test_a_device_class_that_does_not_exist_is_not_asked_for(ganger, folder, is_said) -> None:
+def test_why_names_a_missing_device_class_instead_of_asking_for_its_dump(ganger, folder, is_said) -> None:
     objects = json.loads(
         gzip.decompress((TESTS / "saved_clusters/devices/class-missing.json.gz").read_bytes())
     )["items"]

@@ -26,15 +26,16 @@ with write_atomically(Path("b"), private=True) as part:
 """
 
 
-def call(program: str, *words: str, stdin: bytes = b"") -> subprocess.CompletedProcess[bytes]:
-    """Run a command line in a process of its own."""
+def run_process(program: str, *words: str, stdin: bytes = b"") -> subprocess.CompletedProcess[bytes]:
     settings = {name: value for name, value in os.environ.items() if name not in SETTINGS}
     return subprocess.run(
         [*python(), "-c", program, *words], input=stdin, capture_output=True, env=settings, check=False
     )
 
 
-def test_there_and_back(book: MemoryCluster, ganger: Ganger, folder: Path) -> None:
+def test_backup_restored_into_a_new_store_gives_identical_answers(
+    book: MemoryCluster, ganger: Ganger, folder: Path
+) -> None:
     position, digest = ganger.out("log", "head").split()
     table = f"CLUSTER   POSITION   HASH\ndefault   {position}         {digest}\n"
     assert ganger.out("db", "backup", "b") == f"{table}saved 1 cluster in b\n"
@@ -51,22 +52,22 @@ def test_there_and_back(book: MemoryCluster, ganger: Ganger, folder: Path) -> No
     assert ganger(*there, "delete", "pod", "held").code == 0
 
 
-def test_standard_output_and_input(book: MemoryCluster, ganger: Ganger) -> None:
-    saved = call(PROGRAM, "db", "backup", "-")
+def test_backup_and_restore_work_through_stdout_and_stdin(book: MemoryCluster, ganger: Ganger) -> None:
+    saved = run_process(PROGRAM, "db", "backup", "-")
     assert (saved.returncode, saved.stderr) == (0, b"saved 1 cluster\n")
-    assert call(PROGRAM, "--store", "new.db", "db", "restore", "-", stdin=saved.stdout).returncode == 0
+    assert run_process(PROGRAM, "--store", "new.db", "db", "restore", "-", stdin=saved.stdout).returncode == 0
     assert ganger.out("--store", "new.db", "log", "head") == ganger.out("log", "head")
-    cut = call(PROGRAM, "--store", "other.db", "db", "restore", "-", stdin=saved.stdout[:-30])
+    cut = run_process(PROGRAM, "--store", "other.db", "db", "restore", "-", stdin=saved.stdout[:-30])
     assert cut.stderr.startswith(b"error: standard input: this ")
     assert cut.stderr.endswith(b"its beginning is missing\n")
 
 
-def test_an_older_backup_gives_way_to_a_whole_one_only(
+def test_existing_backup_is_replaced_only_by_a_complete_one(
     book: MemoryCluster, ganger: Ganger, folder: Path
 ) -> None:
     (folder / "b").write_text("older")
     (folder / "link").symlink_to("b")
-    full = call(LITTLE_DISK, "db", "backup", "link")
+    full = run_process(LITTLE_DISK, "db", "backup", "link")
     assert (full.returncode, full.stdout) == (2, b"")
     assert b"File too large" in full.stderr
     assert (folder / "b").read_text() == "older"
@@ -76,8 +77,10 @@ def test_an_older_backup_gives_way_to_a_whole_one_only(
     assert ganger("--store", "new.db", "db", "restore", "b").code == 0
 
 
-def test_a_backup_that_was_killed_is_none(book: MemoryCluster, ganger: Ganger, folder: Path) -> None:
-    assert call(KILLED).returncode == -signal.SIGKILL
+def test_killed_backup_leaves_no_target_file_and_the_next_one_cleans_up(
+    book: MemoryCluster, ganger: Ganger, folder: Path
+) -> None:
+    assert run_process(KILLED).returncode == -signal.SIGKILL
     assert not (folder / "b").exists()
     ganger.out("db", "backup", "b")
     assert sorted(path.name for path in folder.iterdir()) == [
@@ -88,7 +91,7 @@ def test_a_backup_that_was_killed_is_none(book: MemoryCluster, ganger: Ganger, f
     ]
 
 
-def test_two_at_a_time_do_not_mix(book: MemoryCluster, ganger: Ganger) -> None:
+def test_concurrent_backup_to_the_same_file_is_refused(book: MemoryCluster, ganger: Ganger) -> None:
     writing = Forked(
         [
             "-c",
@@ -119,7 +122,7 @@ def test_two_at_a_time_do_not_mix(book: MemoryCluster, ganger: Ganger) -> None:
         pytest.param(["restore", "none"], "none: No such file or directory", id="no file"),
     ],
 )
-def test_what_cannot_be_done(
+def test_backup_and_restore_reject_bad_paths_and_leave_the_store_intact(
     book: MemoryCluster, ganger: Ganger, folder: Path, words: list[str], text: str
 ) -> None:
     (folder / "older").touch()
@@ -134,18 +137,20 @@ def test_what_cannot_be_done(
         pytest.param("log", "log: this is the log of one cluster, not a backup", id="a log"),
     ],
 )
-def test_what_is_no_backup(book: MemoryCluster, ganger: Ganger, folder: Path, name: str, text: str) -> None:
+def test_restore_rejects_a_database_or_log_file_and_creates_no_store(
+    book: MemoryCluster, ganger: Ganger, folder: Path, name: str, text: str
+) -> None:
     ganger("log", "export", "log")
     assert text in ganger.error("--store", "new.db", "db", "restore", name)
     assert not (folder / "new.db").exists()
 
 
-def test_a_backup_is_no_log(book: MemoryCluster, ganger: Ganger) -> None:
+def test_log_import_rejects_a_backup_file(book: MemoryCluster, ganger: Ganger) -> None:
     ganger("db", "backup", "b")
     told = ganger.error("--cluster", "new", "log", "import", "b")
     assert told == "error: b, line 1: this is not a ganger-log file but 'ganger-backup'"
 
 
-def test_a_store_that_does_not_exist_is_not_made(ganger: Ganger, folder: Path) -> None:
+def test_backup_of_a_missing_store_fails_and_creates_no_file(ganger: Ganger, folder: Path) -> None:
     assert "store ganger.db does not exist" in ganger.error("db", "backup", "b")
     assert list(folder.iterdir()) == []

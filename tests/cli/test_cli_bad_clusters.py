@@ -11,10 +11,10 @@ import yaml
 
 from support.api_servers.scripted_api_server import (
     ScriptedApiServer,
-    made,
+    ca_entry,
+    http_reply,
     serving_tls,
     small_cluster,
-    trusting,
     write_kubeconfig,
 )
 from support.commands.cli_world import Ganger
@@ -68,18 +68,20 @@ WATCHED = '{"type":"ADDED","object":{"apiVersion":"v1","kind":"Node","metadata":
         ),
     ],
 )
-def test_a_file_without_a_cluster(ganger: Ganger, folder: Path, content: str, told: str) -> None:
+def test_empty_truncated_or_unrelated_dump_file_gets_a_specific_error(
+    ganger: Ganger, folder: Path, content: str, told: str
+) -> None:
     (folder / "cluster.yaml").write_text(content)
     space = "" if told.startswith(",") else " "
     assert ganger.error("queue", "--from", "cluster.yaml") == f"error: cluster.yaml{space}{told}"
 
 
-def test_an_empty_folder(ganger: Ganger, folder: Path) -> None:
+def test_empty_folder_as_source_fails_with_a_hint_to_dump_command(ganger: Ganger, folder: Path) -> None:
     told = ganger.error("queue", "--from", str(folder))
     assert told == f"error: {folder} has no Node, Pod or PodGroup: {KUBECTL}"
 
 
-def test_powershell_writes_utf_16(ganger: Ganger, folder: Path) -> None:
+def test_utf_16_dump_written_by_powershell_is_read(ganger: Ganger, folder: Path) -> None:
     (folder / "cluster.yaml").write_text(WHOLE, encoding="utf-16")
     assert "pod/b" in ganger("get", "pods", "-o", "name", "--from", "cluster.yaml").out
 
@@ -112,7 +114,7 @@ def system_class(uid: str) -> Manifest:
         ),
     ],
 )
-def test_files_of_two_clusters(
+def test_dump_files_from_different_clusters_are_rejected(
     ganger: Ganger, folder: Path, first: list[Manifest], second: list[Manifest], told: str
 ) -> None:
     (folder / "a.yaml").write_text(listed(*first))
@@ -120,47 +122,49 @@ def test_files_of_two_clusters(
     assert ganger.error("queue", "--from", "a.yaml", "--from", "b.yaml") == f"error: {told}"
 
 
-def asked(ganger: Ganger, folder: Path, url: str, *options: str, **user: Any) -> str:
-    """What a question about the cluster at `url` ends with."""
-    file = write_kubeconfig(folder, url, cluster=trusting(), user=user or None)
+def why_error(ganger: Ganger, folder: Path, url: str, *options: str, **user: Any) -> str:
+    """Return the error of `ganger why` for the cluster at `url`."""
+    file = write_kubeconfig(folder, url, cluster=ca_entry(), user=user or None)
     return ganger.error("why", "llama", "--kubeconfig", str(file), *options)
 
 
-def test_no_such_context(ganger: Ganger, folder: Path) -> None:
-    told = asked(ganger, folder, "https://api.invalid", "--context", "dev")
+def test_unknown_context_error_lists_the_available_contexts(ganger: Ganger, folder: Path) -> None:
+    told = why_error(ganger, folder, "https://api.invalid", "--context", "dev")
     assert told.endswith("kubeconfig: choose one with --context NAME (prod)")
 
 
-def test_an_expired_token(ganger: Ganger, folder: Path) -> None:
+def test_401_from_the_api_server_advises_logging_in_again(ganger: Ganger, folder: Path) -> None:
     with small_cluster(ScriptedApiServer(serving_tls())).running() as server:
-        server.answer("/api", made({"kind": "Status", "code": 401}, "401 Unauthorized"))
-        told = asked(ganger, folder, server.url, token="old")
+        server.answer("/api", http_reply({"kind": "Status", "code": 401}, "401 Unauthorized"))
+        told = why_error(ganger, folder, server.url, token="old")
     assert told.endswith("are of another cluster; log in again, or get a new kubeconfig")
 
 
-def test_a_server_that_is_not_there(ganger: Ganger, folder: Path) -> None:
+def test_connection_refused_error_advises_checking_url_and_vpn(ganger: Ganger, folder: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as closed:
         port = closed.getsockname()[1]
-    told = asked(ganger, folder, f"http://127.0.0.1:{port}")
+    told = why_error(ganger, folder, f"http://127.0.0.1:{port}")
     assert told.endswith("cannot be reached: Connection refused; check the URL, the network and the VPN")
 
 
-def test_a_server_that_does_not_answer(ganger: Ganger, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_connect_timeout_error_advises_checking_network_and_proxy(
+    ganger: Ganger, folder: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("ganger.sources.http_client.transport.CONNECT_TIMEOUT_S", 0.2)
     with socket.create_server(("127.0.0.1", 0), backlog=0) as deaf:
         waiting = [socket.socket() for _ in range(4)]  # fill the queue of connections that nothing accepts
         for each in waiting:
             each.setblocking(False)
             each.connect_ex(deaf.getsockname())
-        told = asked(ganger, folder, f"http://127.0.0.1:{deaf.getsockname()[1]}")
+        told = why_error(ganger, folder, f"http://127.0.0.1:{deaf.getsockname()[1]}")
         for each in waiting:
             each.close()
     assert told.endswith("does not answer: check the network, the VPN and the proxy")
 
 
-def test_a_certificate_of_another_authority(ganger: Ganger, folder: Path) -> None:
+def test_untrusted_server_certificate_error_advises_a_new_kubeconfig(ganger: Ganger, folder: Path) -> None:
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     trustme.CA().issue_cert("127.0.0.1").configure_cert(context)
     with small_cluster(ScriptedApiServer(context)).running() as server:
-        told = asked(ganger, folder, server.url)
+        told = why_error(ganger, folder, server.url)
     assert told.endswith("of an authority that the kubeconfig does not trust: get a new kubeconfig")

@@ -28,7 +28,7 @@ ALIASES = b"%c: &%c [" + b",".join([b"*%c"] * 9) + b"]\n"
 WATCHED = b'{"type":"ADDED","object":{"apiVersion":"v1","kind":"Pod","metadata":{"name":"'
 
 
-def compressed(path: Path, pieces: Sequence[bytes]) -> None:
+def write_zstd(path: Path, pieces: Sequence[bytes]) -> None:
     """Write `pieces` one after the other through zstd."""
     with path.open("wb") as file, zstandard.ZstdCompressor().stream_writer(file) as out:
         for piece in pieces:
@@ -64,10 +64,10 @@ pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only Linux limi
     ],
 )
 @pytest.mark.slow
-def test_a_small_file_that_holds_gigabytes(
+def test_zstd_bomb_log_is_rejected_within_bounded_memory(
     tmp_path: Path, command: list[str], pieces: Sequence[bytes]
 ) -> None:
-    compressed(tmp_path / "bomb.zst", pieces)
+    write_zstd(tmp_path / "bomb.zst", pieces)
     assert (tmp_path / "bomb.zst").stat().st_size < 100_000
     told = refusal(tmp_path, *command, "bomb.zst")
     assert told.startswith("error: bomb.zst, line ")
@@ -82,7 +82,7 @@ def test_a_small_file_that_holds_gigabytes(
         pytest.param(gzip.compress, range(500), "more than 200 times larger", id="padded Pods"),
     ],
 )
-def test_what_only_looks_like_a_dump_is_refused_long_before_its_end(tmp_path, pack, names, text):
+def test_compression_bomb_dump_is_rejected_by_size_or_expansion_ratio(tmp_path, pack, names, text):
     pod = b'{"apiVersion":"v1","kind":"Pod","metadata":{"name":"p%d"},"a":"%b"},'
     pods = pack(b"".join(pod % (name, b"a" * 8000) for name in names) * 2)
     (tmp_path / "bomb").write_bytes(
@@ -123,7 +123,7 @@ def test_what_only_looks_like_a_dump_is_refused_long_before_its_end(tmp_path, pa
         ),
     ],
 )
-def test_manifests_that_take_much_memory(
+def test_oversized_or_deeply_nested_manifests_are_rejected_in_bounded_memory(
     tmp_path: Path, command: list[str], pieces: Sequence[bytes], text: str
 ) -> None:
     with (tmp_path / "bomb").open("wb") as file:

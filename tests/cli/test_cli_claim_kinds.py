@@ -26,13 +26,13 @@ def _scheduled(ganger: Ganger) -> None:
     assert ganger("run", "--until-settled", "--virtual-time").code == 0
 
 
-def test_get(ganger: Ganger) -> None:
+def test_get_wide_prints_expected_columns_for_storage_and_device_kinds(ganger: Ganger) -> None:
     for name, cells in ROWS.items():
         _, row = ganger.out("get", name, "-o", "wide").splitlines()
         assert re.sub(r"\b\d+s\b", "AGE", row).split()[1:] == cells.split()
 
 
-def test_describe_history_and_diff_say_what_is_bound(ganger: Ganger) -> None:
+def test_describe_history_and_diff_show_bound_volumes_and_devices(ganger: Ganger) -> None:
     described = ganger.out("describe", "pod/acme-pod")
     assert "acme-d: PersistentVolumeClaim acme-pod-acme-d" in described
     assert "acme-b: ResourceClaim acme-pod-acme-b-" in described
@@ -40,7 +40,7 @@ def test_describe_history_and_diff_say_what_is_bound(ganger: Ganger) -> None:
     assert "devices none → gpu.example.com/acme-pool/acme-1" in ganger("diff", "--from", "13").out
 
 
-def test_the_same_file_changes_nothing(ganger: Ganger) -> None:
+def test_reapplying_manifests_after_claims_are_bound_changes_nothing(ganger: Ganger) -> None:
     assert set(ganger.out("apply", "-f", str(FILE)).split()[1::2]) == {"unchanged"}
 
 

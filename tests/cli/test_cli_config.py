@@ -39,7 +39,9 @@ ganger: {siblings: lean}
 NOTE = "Warning: leaderElection has no effect in ganger: the lease of a cluster is in its store\n"
 
 
-def test_config_show(book: MemoryCluster, ganger: Ganger, golden: Golden) -> None:
+def test_config_show_prints_the_default_configuration_as_yaml_or_json(
+    book: MemoryCluster, ganger: Ganger, golden: Golden
+) -> None:
     shown = ganger.out("config", "show")
     golden("config", shown)
     assert ganger.out("config") == shown
@@ -52,11 +54,15 @@ def test_config_show(book: MemoryCluster, ganger: Ganger, golden: Golden) -> Non
     [(), ("-o", "json"), ("--at", "0"), ("-o", "yaml", "--at", "5")],
     ids=" ".join,
 )
-def test_config_alone_is_show(book: MemoryCluster, ganger: Ganger, words: tuple[str, ...]) -> None:
+def test_config_without_subcommand_behaves_like_config_show(
+    book: MemoryCluster, ganger: Ganger, words: tuple[str, ...]
+) -> None:
     assert ganger.out("config", *words) == ganger.out("config", "show", *words)
 
 
-def test_config_set(book: MemoryCluster, ganger: Ganger, golden: Golden, folder: Path) -> None:
+def test_config_set_replaces_the_configuration_and_is_idempotent(
+    book: MemoryCluster, ganger: Ganger, golden: Golden, folder: Path
+) -> None:
     (folder / "packed.yaml").write_text(PACKED)
     before = ganger.out("config", "show")
 
@@ -70,7 +76,7 @@ def test_config_set(book: MemoryCluster, ganger: Ganger, golden: Golden, folder:
     assert ganger.out("config", "show", "--at", book.position) == before
 
 
-def test_what_is_shown_can_be_set(book: MemoryCluster, ganger: Ganger) -> None:
+def test_config_show_output_round_trips_through_config_set(book: MemoryCluster, ganger: Ganger) -> None:
     default = ganger.out("config", "show")
     ganger("config", "set", "-f", "-", stdin=PACKED)
     packed = ganger.out("config", "show", "-o", "json")
@@ -89,7 +95,7 @@ def test_a_dry_run_sets_nothing(book: MemoryCluster, ganger: Ganger) -> None:
     assert ganger.out("config") == before
 
 
-def test_the_first_event_of_a_cluster_may_be_its_configuration(ganger: Ganger) -> None:
+def test_config_set_creates_a_missing_store_but_config_show_does_not(ganger: Ganger) -> None:
     assert ganger.error("config") == (
         "error: store ganger.db does not exist: check the path, or create it with `ganger apply`; "
         "for your own cluster, use --context NAME or --from FILE"
@@ -98,7 +104,7 @@ def test_the_first_event_of_a_cluster_may_be_its_configuration(ganger: Ganger) -
     assert "podMaxBackoffSeconds: 60\n" in ganger.out("config")
 
 
-def test_a_refusal_names_the_place_and_every_fault_and_sets_nothing(
+def test_invalid_config_error_lists_location_and_all_faults_and_sets_nothing(
     book: MemoryCluster, ganger: Ganger
 ) -> None:
     wrong = f"{PACKED}percentageOfNodesToScore: 50\nextenders: [{{urlPrefix: 'http://x'}}]\n"
@@ -112,7 +118,7 @@ def test_a_refusal_names_the_place_and_every_fault_and_sets_nothing(
         assert str(EventLog(store, "default").head().position) == book.position
 
 
-def test_a_configuration_is_one_document(book: MemoryCluster, ganger: Ganger) -> None:
+def test_config_set_rejects_input_with_several_yaml_documents(book: MemoryCluster, ganger: Ganger) -> None:
     two = yaml.safe_dump_all([yaml.safe_load(PACKED), node("n3")])
     assert ganger.error("config", "set", "-f", "-", stdin=two) == (
         "error: -: a configuration must be one document, not 2"

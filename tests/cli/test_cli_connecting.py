@@ -14,10 +14,10 @@ from support.api_servers.mock_proxy import proxy
 from support.api_servers.scripted_api_server import (
     ScriptedApiServer,
     Silence,
-    made,
+    ca_entry,
+    http_reply,
     serving_tls,
     small_cluster,
-    trusting,
     write_kubeconfig,
 )
 from support.commands.cli_world import Ganger, MemoryCluster, Result
@@ -39,7 +39,7 @@ def _no_proxy(monkeypatch: pytest.MonkeyPatch) -> None:
 def cluster(folder: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[ScriptedApiServer]:
     """The current context. Its kubeconfig also has the user `bob`, and the cluster `bare` without a CA."""
     with small_cluster(ScriptedApiServer(serving_tls())).running() as server:
-        file = write_kubeconfig(folder, server.url, cluster=trusting(), user={"token": "alice"})
+        file = write_kubeconfig(folder, server.url, cluster=ca_entry(), user={"token": "alice"})
         config = yaml.safe_load(file.read_text())
         config["users"].append({"name": "bob", "user": {"token": "bob"}})
         config["clusters"].append({"name": "bare", "cluster": {"server": server.url}})
@@ -78,7 +78,7 @@ def test_the_plugin_takes_the_flags_of_kubectl(
 
 
 @pytest.mark.parametrize("line", ["why x", "queue", "diff --from a.yaml", "dump-command", "record"])
-def test_each_command_that_reads_a_cluster_takes_them(
+def test_every_command_that_reads_a_cluster_honours_the_as_flag(
     plugin: Plugin, cluster: ScriptedApiServer, folder: Path, line: str
 ) -> None:
     (folder / "a.yaml").write_text(yaml.safe_dump(node("n1")))
@@ -105,14 +105,16 @@ def test_each_command_that_reads_a_cluster_takes_them(
         ("--cluster bare queue", "ganger.db"),
     ],
 )
-def test_flags_that_do_not_work(plugin: Plugin, cluster: ScriptedApiServer, line: str, told: str) -> None:
+def test_invalid_connection_flags_exit_2_before_any_request(
+    plugin: Plugin, cluster: ScriptedApiServer, line: str, told: str
+) -> None:
     result = plugin(line.format(url=cluster.url))
     assert (result.code, cluster.requests) == (2, [])
     assert told in result.err
 
 
 @pytest.mark.parametrize("flag", ["--as", "--token"])
-def test_a_flag_of_kubectl_points_to_the_plugin(ganger, flag: str) -> None:
+def test_kubectl_flag_on_plain_ganger_suggests_the_kubectl_plugin(ganger, flag: str) -> None:
     assert "`kubectl ganger`" in ganger.error("why", "a", flag, "jane")
 
 
@@ -121,12 +123,14 @@ def test_a_refused_token_is_not_blamed_on_the_kubeconfig(plugin: Plugin, cluster
     assert "does not accept the token of --token" in plugin("queue --token old").err
 
 
-def test_a_request_can_have_a_timeout(plugin: Plugin, cluster: ScriptedApiServer) -> None:
+def test_request_timeout_flag_aborts_a_request_to_a_silent_server(
+    plugin: Plugin, cluster: ScriptedApiServer
+) -> None:
     cluster.answer("/api", Silence())
     assert "does not answer" in plugin("queue --request-timeout 100ms").err
 
 
-def test_the_command_for_a_dump_has_the_flags_but_not_the_token(plugin: Plugin) -> None:
+def test_dump_command_repeats_connection_flags_but_hides_the_token(plugin: Plugin) -> None:
     printed = plugin("dump-command --as jane --token SECRET --request-timeout 1m").out
     assert printed.endswith(' -o json --token "$TOKEN" --as jane --request-timeout 60s\n')
 
@@ -155,7 +159,7 @@ def test_a_password_in_a_url_is_never_printed(
         queue = ("queue", "--request-timeout", "200ms") if url.startswith("socks5") else ("queue",)
         told = [ganger.error(*queue, "--server", url)]
         for server, entries in ((url, {}), (refusing.url, {"proxy-url": url})):
-            file = write_kubeconfig(folder, server, cluster=trusting() | entries)
+            file = write_kubeconfig(folder, server, cluster=ca_entry() | entries)
             told.append(ganger.error(*queue, "--kubeconfig", str(file)))
         monkeypatch.setenv("HTTPS_PROXY", url)
         told.append(ganger.error(*queue, "--server", f"https://{NAME}"))
@@ -178,8 +182,8 @@ def test_a_token_without_tls_to_another_machine_is_warned_of(
     ganger: Ganger, monkeypatch: pytest.MonkeyPatch, url: str, token: str, warns: bool
 ) -> None:
     server = ScriptedApiServer(serving_tls(NAME) if url.startswith("https") else None)
-    server.answer("/api/v1/nodes", made({"items": [node("n1")]}))
-    Path("ca.crt").write_bytes(b64decode(trusting()["certificate-authority-data"]))
+    server.answer("/api/v1/nodes", http_reply({"items": [node("n1")]}))
+    Path("ca.crt").write_bytes(b64decode(ca_entry()["certificate-authority-data"]))
     with server.running(), proxy("http", server.port) as running:
         for name in ("HTTP_PROXY", "HTTPS_PROXY"):
             monkeypatch.setenv(name, f"u:p@{running.address}")
@@ -191,7 +195,7 @@ def test_a_token_without_tls_to_another_machine_is_warned_of(
     assert server.requests[0].headers.get("authorization") == (f"Bearer {token}" if token else None)
 
 
-def test_files_and_stores_are_read_without_urllib3(book: MemoryCluster, folder: Path) -> None:
+def test_commands_on_files_and_stores_do_not_import_urllib3(book: MemoryCluster, folder: Path) -> None:
     (folder / "a.yaml").write_text(yaml.safe_dump(node("n1")))
     script = (
         "import sys; from ganger.cli.main import run\n"

@@ -7,7 +7,9 @@ import pytest
 from support.commands.cli_world import Ganger, Golden, MemoryCluster
 
 
-def test_what_changed(book: MemoryCluster, ganger: Ganger, golden: Golden) -> None:
+def test_diff_between_positions_matches_the_golden_file_and_exits_1(
+    book: MemoryCluster, ganger: Ganger, golden: Golden
+) -> None:
     found = ganger("diff", "--from", "5", "--to", book.position)
 
     assert (found.code, found.err) == (1, "")
@@ -18,11 +20,13 @@ def test_wide_has_a_line_for_every_object(book: MemoryCluster, ganger: Ganger, g
     golden("diff-wide", ganger("diff", "--from", "5", "--to", book.position, "-o", "wide").out)
 
 
-def test_backwards(book: MemoryCluster, ganger: Ganger, golden: Golden) -> None:
+def test_diff_from_a_later_to_an_earlier_position_matches_golden_file(
+    book: MemoryCluster, ganger: Ganger, golden: Golden
+) -> None:
     golden("diff-backwards", ganger("diff", "--from", book.position, "--to", "0").out)
 
 
-def test_json(book: MemoryCluster, ganger: Ganger) -> None:
+def test_diff_json_has_the_end_position_and_queue_changes(book: MemoryCluster, ganger: Ganger) -> None:
     found = ganger("diff", "--from", "2026-01-01T00:00:00Z", "--to", book.position, "-o", "json")
 
     assert found.code == 1
@@ -32,7 +36,9 @@ def test_json(book: MemoryCluster, ganger: Ganger) -> None:
     assert held | {"attemptsBefore": 0, "attemptsAfter": 0} in told["lanes"]
 
 
-def test_nothing_differs(book: MemoryCluster, ganger: Ganger) -> None:
+def test_diff_of_equal_positions_prints_no_difference_and_exits_0(
+    book: MemoryCluster, ganger: Ganger
+) -> None:
     moment = ("position 5 (2026-01-01T00:00:00Z)",) * 2
 
     told = f"From {moment[0]} to {moment[1]}, 0s later: no difference\n"
@@ -51,5 +57,7 @@ def test_nothing_differs(book: MemoryCluster, ganger: Ganger) -> None:
         pytest.param(["--from", "1", "--to", "99"], "position 99 is in the future", id="the future"),
     ],
 )
-def test_wrong_use(book: MemoryCluster, ganger: Ganger, words: list[str], told: str) -> None:
+def test_diff_rejects_missing_invalid_or_future_positions(
+    book: MemoryCluster, ganger: Ganger, words: list[str], told: str
+) -> None:
     assert told in ganger.error("diff", *words)

@@ -90,7 +90,7 @@ def _listed(ganger: Ganger, *words: str) -> Any:
         ),
     ],
 )
-def test_the_smallest_manifests_show_gangers_side(
+def test_minimal_manifests_of_a_disagreement_reproduce_gangers_verdict(
     ganger: Ganger, record: Advising, seen: Sequence[Manifest], names: str, reason: str | None
 ) -> None:
     record.see(*seen)
@@ -107,7 +107,7 @@ def test_the_smallest_manifests_show_gangers_side(
         assert [reason in text for text in (*waiting, found["finding"])] == [True, True]
 
 
-def test_the_output_of_the_docs(ganger: Ganger, record: Advising) -> None:
+def test_disagreements_output_matches_the_example_in_the_docs(ganger: Ganger, record: Advising) -> None:
     assert ganger("disagreements") == (0, "", "No disagreements.\n")
     record.see(*GANG)
     result = ganger("disagreements", "trainer")
@@ -134,7 +134,7 @@ def test_the_output_of_the_docs(ganger: Ganger, record: Advising) -> None:
         ),
     ],
 )
-def test_a_race_is_left_out(
+def test_disagreement_explained_by_a_race_is_counted_but_not_listed(
     ganger: Ganger, record: Advising, before: Sequence[Manifest], seen: Sequence[Manifest]
 ) -> None:
     record.see(*before)
@@ -142,7 +142,7 @@ def test_a_race_is_left_out(
     assert _listed(ganger) == {"items": [], "explained": 1, "more": False}
 
 
-def test_selection(ganger: Ganger, record: Advising) -> None:
+def test_disagreements_are_filtered_by_name_since_until_and_limit(ganger: Ganger, record: Advising) -> None:
     _, middle, _ = (str(record.see(refused(pod(name)))[0].snapshot) for name in "abc")
 
     def names(*words: str) -> str:
@@ -169,12 +169,14 @@ def test_in_a_dump_only_nodes_from_before_the_refusal_count(
     assert ganger("disagreements", "-f", "-", stdin=dump).code == expected
 
 
-def test_objects_that_are_not_admitted_are_said(ganger: Ganger, record: Advising) -> None:
+def test_disagreement_on_invalid_objects_notes_that_it_has_no_manifests(
+    ganger: Ganger, record: Advising
+) -> None:
     record.see(refused(pod("a", tolerations=[{"key": "not a key", "operator": "Exists"}])))
     assert "no manifests: ganger does not admit the objects" in ganger("disagreements").out
 
 
-def test_a_message_cannot_add_to_the_manifests(ganger: Ganger, record: Advising) -> None:
+def test_newlines_in_a_scheduler_message_cannot_inject_yaml(ganger: Ganger, record: Advising) -> None:
     record.see(refused(pod("a"), "no\nevil: 1\u2028evil: 2"))
     lines = ganger("disagreements", "-o", "yaml").out.splitlines()
     assert [line[0] for line in lines if "evil" in line] == ["#"]
@@ -193,7 +195,7 @@ def test_a_redacted_log_has_the_advice_and_no_name(ganger: Ganger, record: Advis
 
 
 @pytest.mark.usefixtures("book")
-def test_a_cluster_that_ganger_schedules_is_refused(ganger: Ganger) -> None:
+def test_disagreements_rejects_a_cluster_that_ganger_schedules(ganger: Ganger) -> None:
     assert "has no other scheduler to compare with" in ganger.error("disagreements")
 
 
@@ -208,7 +210,7 @@ def test_a_log_can_be_pruned_between_a_refusal_and_its_advice(ganger: Ganger, re
 @pytest.mark.parametrize(
     ("later", "count"), [(node("n4"), 1), (pod("a", node="n1"), 0)], ids=["waits", "bound"]
 )
-def test_a_prune_keeps_a_disagreement_that_lasts(
+def test_prune_preserves_a_disagreement_only_while_its_pod_is_pending(
     ganger: Ganger, record: Advising, later: Manifest, count: int
 ) -> None:
     record.see(refused(pod("a")))
@@ -219,7 +221,7 @@ def test_a_prune_keeps_a_disagreement_that_lasts(
 
 
 @pytest.mark.parametrize(("order", "count"), [(1, 0), (-1, 1)], ids=["room came later", "room came first"])
-def test_a_refusal_of_which_the_recorder_learns_late(
+def test_refusal_seen_late_is_listed_only_if_capacity_was_freed_first(
     ganger: Ganger, record: Advising, order: int, count: int
 ) -> None:
     ended = {**pod("on-n2", cpu="1", node="n2", namespace="other"), "status": {"phase": "Succeeded"}}

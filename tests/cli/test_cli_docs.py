@@ -57,7 +57,7 @@ def test_every_option_is_documented_and_no_other(name: str, command: click.Comma
     assert documented_options(name) - shared == long_options(command) - shared
 
 
-def test_shared_options_name_only_commands() -> None:
+def test_shared_options_table_in_docs_names_only_existing_commands() -> None:
     assert SHARED
     assert {name for _, names in SHARED for name in names.split(", ")} <= set(DOCUMENTED)
 
@@ -71,7 +71,9 @@ def test_the_global_options_are_documented() -> None:
 
 
 @pytest.mark.parametrize(("name", "command"), [pytest.param(*each, id=each[0]) for each in commands()])
-def test_help_says_what_a_command_does(name: str, command: click.Command, ganger: Ganger) -> None:
+def test_every_command_has_help_with_usage_summary_and_option_texts(
+    name: str, command: click.Command, ganger: Ganger
+) -> None:
     told = ganger.out(*name.split(), "--help")
 
     assert command.help is not None
@@ -82,7 +84,7 @@ def test_help_says_what_a_command_does(name: str, command: click.Command, ganger
     assert all(each.help for each in command.params if isinstance(each, click.Option))
 
 
-def test_the_help_lists_what_works_and_nothing_else(ganger: Ganger) -> None:
+def test_top_level_help_lists_exactly_the_registered_commands(ganger: Ganger) -> None:
     told = ganger.out("--help")
 
     assert re.findall(r"^  ([a-z][a-z-]+)  ", told, flags=re.MULTILINE) == list(COMMANDS)

@@ -10,7 +10,12 @@ import pytest
 
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.workloads.needed_kinds import BUILT_IN
-from support.api_servers.scripted_api_server import ScriptedApiServer, made, small_cluster, write_kubeconfig
+from support.api_servers.scripted_api_server import (
+    ScriptedApiServer,
+    http_reply,
+    small_cluster,
+    write_kubeconfig,
+)
 from support.commands.cli_world import Ganger
 from support.commands.serving import serving
 from support.objects.build import group, node, pod
@@ -23,7 +28,9 @@ def _kinds(line: str) -> set[str]:
     return set(line.split(" get ")[1].split()[0].split(","))
 
 
-def test_it_has_what_the_cluster_serves(ganger: Ganger, folder: Path) -> None:
+def test_dump_command_prints_kubectl_get_for_the_kinds_the_cluster_serves(
+    ganger: Ganger, folder: Path
+) -> None:
     with small_cluster(ScriptedApiServer()).running() as server:
         file = write_kubeconfig(folder, server.url)
         line = ganger.out("dump-command", "--kubeconfig", str(file), "--context", "prod")
@@ -32,7 +39,7 @@ def test_it_has_what_the_cluster_serves(ganger: Ganger, folder: Path) -> None:
     assert _kinds(line) == OWN | ONLY_READ
 
 
-def test_it_has_the_gangs_of_others(ganger: Ganger, folder: Path) -> None:
+def test_dump_command_includes_volcano_pod_groups_if_they_are_served(ganger: Ganger, folder: Path) -> None:
     resource = {
         "resource": "podgroups",
         "responseKind": {"group": "", "version": "", "kind": "PodGroup"},
@@ -44,7 +51,7 @@ def test_it_has_the_gangs_of_others(ganger: Ganger, folder: Path) -> None:
         "versions": [{"version": "v1beta1", "resources": [resource]}],
     }
     with small_cluster(ScriptedApiServer()).running() as server:
-        server.answer("/apis", made({"kind": "APIGroupDiscoveryList", "items": [volcano]}))
+        server.answer("/apis", http_reply({"kind": "APIGroupDiscoveryList", "items": [volcano]}))
         line = ganger.out("dump-command", "--kubeconfig", str(write_kubeconfig(folder, server.url)))
     assert _kinds(line) == {
         *(kind.resource for kind in BUILT_IN if not kind.group),
@@ -58,7 +65,7 @@ def test_it_has_the_gangs_of_others(ganger: Ganger, folder: Path) -> None:
     }
 
 
-def test_without_a_cluster_it_has_what_every_one_serves(
+def test_dump_command_without_kubeconfig_lists_only_universal_kinds(
     ganger: Ganger, folder: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("KUBECONFIG", str(folder / "missing"))
@@ -75,7 +82,9 @@ def test_a_context_that_does_not_exist_is_an_error(ganger: Ganger, folder: Path)
     assert told == f"error: there is no context 'dev' in {file}: choose one with --context NAME (prod)"
 
 
-def test_kubectl_takes_the_line(ganger: Ganger, folder: Path) -> None:
+def test_printed_command_runs_in_kubectl_and_dumps_nodes_pods_and_groups(
+    ganger: Ganger, folder: Path
+) -> None:
     with serving(folder, "--no-worker") as server:
         server.post("/api/v1/nodes", node("n"))
         server.post("/apis/scheduling.k8s.io/v1beta1/namespaces/default/podgroups", group("g", minimum=1))

@@ -101,7 +101,7 @@ def situation(folder: Path) -> Iterator[Callable[[Callable[[MemoryCluster], None
 
 @pytest.mark.sampled(every=8)
 @pytest.mark.parametrize(("what", "objects"), SITUATIONS)
-def test_what_kubernetes_shows(
+def test_events_conditions_and_describe_match_golden_files_per_situation(
     ganger: Ganger,
     golden: Golden,
     situation: Callable[[Callable[[MemoryCluster], None]], MemoryCluster],
@@ -109,7 +109,7 @@ def test_what_kubernetes_shows(
     objects: Sequence[str],
     request: pytest.FixtureRequest,
 ) -> None:
-    at = _when_decided(situation(what))
+    at = _decision_position(situation(what))
     events = ganger("get", "events", "--at", at)
     told = [f"$ ganger get events\n{events.out}{events.err}"]
     for each in objects:
@@ -124,7 +124,7 @@ def test_what_kubernetes_shows(
     golden(f"shows-{request.node.callspec.id}", "\n".join(told))
 
 
-def _when_decided(book: MemoryCluster) -> str:
+def _decision_position(book: MemoryCluster) -> str:
     """The newest position, but while victims end if there are some."""
     evictions = [event.position for event in book.cluster.log.events_of_type("PodEvicted")]
     return str(max(evictions, default=book.cluster.state.position))
@@ -148,19 +148,19 @@ def _events(described: str) -> str:
         pytest.param(["-A"], id="all"),
     ],
 )
-def test_events_in_other_forms(
+def test_get_events_wide_yaml_and_all_namespaces_match_golden_files(
     ganger: Ganger,
     golden: Golden,
     situation: Callable[[Callable[[MemoryCluster], None]], MemoryCluster],
     options: list[str],
     request: pytest.FixtureRequest,
 ) -> None:
-    at = _when_decided(situation(_preempted_by_a_group))
+    at = _decision_position(situation(_preempted_by_a_group))
 
     golden(f"get-events-{request.node.callspec.id}", ganger.out("get", "ev", *options, "--at", at))
 
 
-def test_one_event_and_events_among_others(
+def test_get_fetches_an_event_by_name_or_lists_events_with_other_kinds(
     ganger: Ganger, situation: Callable[[Callable[[MemoryCluster], None]], MemoryCluster]
 ) -> None:
     at = situation(_rejected_often).position
@@ -175,15 +175,17 @@ def test_one_event_and_events_among_others(
 
 
 @pytest.mark.parametrize("command", ["delete", "describe", "history"])
-def test_events_are_only_read(ganger: Ganger, book: MemoryCluster, command: str) -> None:
+def test_delete_describe_and_history_reject_the_event_resource_type(
+    ganger: Ganger, book: MemoryCluster, command: str
+) -> None:
     assert 'doesn\'t have a resource type "event"' in ganger.error(command, "event", "a.1")
 
 
-def test_an_event_has_no_pods_to_explain(ganger: Ganger, book: MemoryCluster) -> None:
+def test_why_rejects_the_event_resource_type(ganger: Ganger, book: MemoryCluster) -> None:
     assert 'doesn\'t have a resource type "event"' in ganger.error("why", "event", "a.1")
 
 
-def test_a_description_is_of_the_pod_that_there_is(
+def test_describe_omits_events_of_an_earlier_pod_with_the_same_name(
     ganger: Ganger, situation: Callable[[Callable[[MemoryCluster], None]], MemoryCluster]
 ) -> None:
     book = situation(_bound)
@@ -193,6 +195,8 @@ def test_a_description_is_of_the_pod_that_there_is(
     assert "Scheduled" in ganger.out("get", "events", "--at", book.position)
 
 
-def test_what_can_be_got_is_told_in_full(book: MemoryCluster, ganger: Ganger) -> None:
+def test_unknown_kind_error_lists_events_for_get_but_not_for_describe(
+    book: MemoryCluster, ganger: Ganger
+) -> None:
     assert ganger.error("get", "evnts").endswith("resourceclaims, events)")
     assert ganger.error("describe", "evnts", "x").endswith("resourceclaims)")

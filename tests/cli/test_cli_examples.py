@@ -69,8 +69,8 @@ def copied(folder: Path) -> Path:
 
 
 @pytest.mark.parametrize("name", INCIDENTS)
-def test_the_log_is_what_is_made(name: str, made: Path) -> None:
-    """The logs stay as they were first written, in older schema versions; what they say is made today."""
+def test_committed_incident_log_has_the_same_events_as_a_regenerated_one(name: str, made: Path) -> None:
+    """The committed logs have older schema versions, so their decoded events are compared."""
     log = f"{name}.jsonl"
     assert _events(made / log) == _events(FOLDER / log), (
         "if what ganger decides was meant to change, run: python -m examples.incidents.make"
@@ -82,7 +82,7 @@ def _events(path: Path) -> list[tuple[int, int, Payload]]:
     return [(event.position, event.at, event.payload) for event in events]
 
 
-def test_every_log_is_imported_asked_about_and_replayed() -> None:
+def test_readme_has_import_why_and_replay_commands_for_every_incident() -> None:
     for pattern in (
         r"--cluster (\S+) log import incidents/\1.jsonl",
         r"--cluster (\S+) why",
@@ -97,7 +97,7 @@ def test_every_log_is_imported_asked_about_and_replayed() -> None:
 @pytest.mark.sampled(every=5)
 @pytest.mark.usefixtures("copied")
 @pytest.mark.parametrize("name", INCIDENTS)
-def test_the_commands_show_the_cause(name: str, ganger: Ganger) -> None:
+def test_readme_commands_print_the_cause_of_each_incident(name: str, ganger: Ganger) -> None:
     """Each command of the text that is about this incident, one after the other."""
     answers = []
     for step in STEPS:
@@ -122,5 +122,5 @@ def test_the_log_replays_to_the_same_decisions(name: str, ganger: Ganger) -> Non
 
 
 @pytest.mark.usefixtures("copied")
-def test_a_replay_as_it_is_printed(ganger: Ganger, golden: Golden) -> None:
+def test_replay_output_matches_the_golden_file(ganger: Ganger, golden: Golden) -> None:
     golden("replay", ganger.out("replay", "incidents/too-few-gpus.jsonl"))

@@ -48,7 +48,7 @@ def trace(folder):
 
 
 @pytest.mark.parametrize("free", [0, 20_000])
-def test_a_closed_store_is_read_and_backed_up(ganger, free):
+def test_closed_store_can_be_read_and_backed_up_on_a_full_disk(ganger, free):
     fill(ganger)
     with full_disk(free):
         results = [ganger(*line.split()) for line in READING]
@@ -60,7 +60,7 @@ def test_a_closed_store_is_read_and_backed_up(ganger, free):
     assert ganger.out("--store", "new.db", "log", "verify") == results[0].out
 
 
-def test_a_write_names_the_store_and_the_full_disk(ganger):
+def test_write_on_a_full_disk_fails_naming_the_store_and_changes_nothing(ganger):
     fill(ganger)
     with full_disk():
         error = ganger.error("delete", "pod", "a")
@@ -68,7 +68,7 @@ def test_a_write_names_the_store_and_the_full_disk(ganger):
     assert ganger.out("get", "pods", "-o", "name") == "pod/a\n"
 
 
-def test_a_wal_file_that_cannot_be_read_is_not_ignored(ganger, folder):
+def test_unrecoverable_wal_file_on_a_full_disk_is_an_error_not_skipped(ganger, folder):
     ganger.out("db", "upgrade")
     (folder / "crashed").mkdir()
     with closing(open_store("ganger.db", create=False)):  # keeps the events in the -wal file
@@ -82,7 +82,7 @@ def test_a_wal_file_that_cannot_be_read_is_not_ignored(ganger, folder):
     assert ganger.out("--store", "crashed/ganger.db", "log", "verify") == ganger.out("log", "verify")
 
 
-def test_a_reader_without_locks_notices_a_later_writer(sqlite_path):
+def test_lockless_reader_raises_store_locked_after_a_concurrent_write(sqlite_path):
     with full_disk():
         reader = open_store(sqlite_path, create=False, read_only=True)
     with closing(reader), closing(open_store(sqlite_path, create=False)) as writer:
@@ -98,7 +98,7 @@ def test_a_reader_without_locks_notices_a_later_writer(sqlite_path):
     ids=lambda words: words[0],
 )
 @pytest.mark.usefixtures("trace")
-def test_a_file_that_does_not_fit_is_named_and_its_older_version_stays(ganger, folder, words):
+def test_full_disk_error_names_the_output_file_and_preserves_the_old_one(ganger, folder, words):
     fill(ganger)
     (folder / "out.svg").write_text("older")
     with full_disk():
@@ -107,13 +107,13 @@ def test_a_file_that_does_not_fit_is_named_and_its_older_version_stays(ganger, f
     assert [each.read_text() for each in folder.glob("*out.svg")] == ["older"]
 
 
-def test_a_junit_file_that_does_not_fit_is_not_left(folder):
+def test_full_disk_leaves_no_partial_junit_file(folder):
     with full_disk(10), pytest.raises(OSError, match=r"/out\.xml"):
         write_junit(folder / "out.xml", [])
     assert list(folder.iterdir()) == []
 
 
-def test_the_message_says_that_the_disk_is_full(ganger):
+def test_log_export_to_a_full_device_reports_that_the_disk_is_full(ganger):
     fill(ganger)
     assert ganger.error("log", "export", "/dev/full").startswith("error: /dev/full: the disk is full")
 

@@ -55,7 +55,7 @@ TABLES = [
 
 @pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(("kinds", "options"), TABLES)
-def test_tables(
+def test_get_prints_golden_tables_of_pods_podgroups_and_nodes(
     book: MemoryCluster,
     ganger: Ganger,
     golden: Golden,
@@ -71,7 +71,9 @@ def test_tables(
 @pytest.mark.parametrize(
     "kind", ["priorityclasses", "poddisruptionbudgets", "namespaces", "workloads", "compositepodgroups"]
 )
-def test_tables_of_the_other_kinds(book: MemoryCluster, ganger: Ganger, golden: Golden, kind: str) -> None:
+def test_get_prints_golden_tables_of_other_kinds(
+    book: MemoryCluster, ganger: Ganger, golden: Golden, kind: str
+) -> None:
     book.apply(*yaml.safe_load_all(REST))
 
     golden(f"get-{kind}", ganger.out("get", kind, "--at", book.position))
@@ -81,7 +83,9 @@ def test_tables_of_the_other_kinds(book: MemoryCluster, ganger: Ganger, golden: 
 @pytest.mark.parametrize(
     "target", ["podgroup/big", "pod/big-0", "pod/held", "pod/trainer-0", "node/n1", "node/n2"]
 )
-def test_describe(book: MemoryCluster, ganger: Ganger, golden: Golden, target: str) -> None:
+def test_describe_prints_golden_output_for_pods_podgroups_and_nodes(
+    book: MemoryCluster, ganger: Ganger, golden: Golden, target: str
+) -> None:
     told = ganger.out("describe", *target.split("/"), "--at", book.position)
 
     golden(f"describe-{target.replace('/', '-')}", told)
@@ -96,7 +100,9 @@ def test_describe_shows_the_manifest_of_other_kinds(
 
 
 @pytest.mark.parametrize("word", ["pod", "PODS", "po", "Pod", "pods"])
-def test_a_kind_has_many_names(book: MemoryCluster, ganger: Ganger, word: str) -> None:
+def test_get_accepts_plural_short_and_uppercase_kind_names(
+    book: MemoryCluster, ganger: Ganger, word: str
+) -> None:
     assert ganger.out("get", word, "held", "-o", "name") == "pod/held\n"
 
 
@@ -111,12 +117,16 @@ def test_a_kind_has_many_names(book: MemoryCluster, ganger: Ganger, word: str) -
         pytest.param(["no", "-l", "zone!=a"], ["node/n2"], id="without a label"),
     ],
 )
-def test_which_objects_come(book: MemoryCluster, ganger: Ganger, words: list[str], names: list[str]) -> None:
+def test_get_selects_objects_by_name_namespace_and_label(
+    book: MemoryCluster, ganger: Ganger, words: list[str], names: list[str]
+) -> None:
     assert ganger.out("get", *words, "-o", "name").split() == names
 
 
 @pytest.mark.parametrize(("output", "read"), [("json", json.loads), ("yaml", yaml.safe_load)])
-def test_manifests(book: MemoryCluster, ganger: Ganger, output: str, read: Any) -> None:
+def test_get_prints_one_manifest_or_a_list_as_json_and_yaml(
+    book: MemoryCluster, ganger: Ganger, output: str, read: Any
+) -> None:
     one = read(ganger.out("get", "pod", "trainer-0", "-o", output))
     several = read(ganger.out("get", "pods", "-o", output))
 
@@ -137,7 +147,9 @@ def test_manifests(book: MemoryCluster, ganger: Ganger, output: str, read: Any) 
         pytest.param("-0s", ["pod/big-0", "pod/big-1"], id="an age"),
     ],
 )
-def test_the_past(book: MemoryCluster, ganger: Ganger, at: str, names: list[str]) -> None:
+def test_get_at_accepts_a_position_a_time_or_an_age(
+    book: MemoryCluster, ganger: Ganger, at: str, names: list[str]
+) -> None:
     assert ganger.out("get", "pods", "--at", at, "-o", "name").split()[:2] == names
 
 
@@ -156,7 +168,9 @@ def test_the_past(book: MemoryCluster, ganger: Ganger, at: str, names: list[str]
         pytest.param(["ns"], "No resources found", id="cluster-wide"),
     ],
 )
-def test_nothing_is_no_error(book: MemoryCluster, ganger: Ganger, words: list[str], text: str) -> None:
+def test_get_without_matches_prints_no_resources_found_and_exits_0(
+    book: MemoryCluster, ganger: Ganger, words: list[str], text: str
+) -> None:
     assert ganger("get", *words) == (0, "", f"{text}\n")
 
 
@@ -196,11 +210,13 @@ def test_nothing_is_no_error(book: MemoryCluster, ganger: Ganger, words: list[st
         pytest.param(["get", "pod/a", "b"], "error: 'b' is not of the form KIND/NAME", id="two ways to name"),
     ],
 )
-def test_what_cannot_be_shown(book: MemoryCluster, ganger: Ganger, words: list[str], text: str) -> None:
+def test_get_and_describe_reject_unknown_objects_and_bad_arguments(
+    book: MemoryCluster, ganger: Ganger, words: list[str], text: str
+) -> None:
     assert ganger.error(*words).startswith(text)
 
 
-def test_reading_makes_no_store(ganger: Ganger, folder: Any) -> None:
+def test_get_fails_on_a_missing_store_and_does_not_create_it(ganger: Ganger, folder: Any) -> None:
     assert ganger.error("get", "pods") == (
         "error: store ganger.db does not exist: check the path, or create it with `ganger apply`; "
         "for your own cluster, use --context NAME or --from FILE"
@@ -208,13 +224,13 @@ def test_reading_makes_no_store(ganger: Ganger, folder: Any) -> None:
     assert not list(folder.iterdir())
 
 
-def test_another_cluster_has_to_be_there(book: MemoryCluster, ganger: Ganger) -> None:
+def test_unknown_cluster_error_lists_the_existing_clusters(book: MemoryCluster, ganger: Ganger) -> None:
     assert ganger.error("--cluster", "east", "get", "pods") == (
         "error: cluster 'east' does not exist in ganger.db; it has: default"
     )
 
 
-def test_devices_of_one_name_are_told_apart(folder: Any, ganger: Ganger) -> None:
+def test_get_nodes_has_a_column_for_each_vendors_gpu_resource(folder: Any, ganger: Ganger) -> None:
     mixed = node("mixed", gpu=4)
     mixed["status"]["allocatable"]["amd.com/gpu"] = "2"
     book = MemoryCluster(folder).apply(mixed, group("g", 1), pod("a", gpu=1, group="g")).wait(1)
@@ -237,7 +253,7 @@ def test_devices_of_one_name_are_told_apart(folder: Any, ganger: Ganger) -> None
 
 @pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("letter", ["\x1b", "\x07", "\r", "\x7f", "\x9b"], ids=ascii)
-def test_what_is_printed_gives_a_terminal_no_orders(book: MemoryCluster, ganger: Ganger, letter: str) -> None:
+def test_output_escapes_terminal_control_characters(book: MemoryCluster, ganger: Ganger, letter: str) -> None:
     orders = f"{letter}[31mred"
     book.apply(node("n9") | {"metadata": {"name": "n9", "annotations": {"note": orders}}})
     described = ganger.out("describe", "node", "n9")
@@ -249,7 +265,7 @@ def test_what_is_printed_gives_a_terminal_no_orders(book: MemoryCluster, ganger:
     assert shown["metadata"]["annotations"]["note"] == orders
 
 
-def test_a_text_keeps_its_letters_and_its_styles() -> None:
+def test_escaping_control_characters_preserves_unicode_and_styles() -> None:
     text = Text("a\x1bb").append("c", style="red")
     assert replace_unsafe_characters("größe 🙂\tis\nfine") == "größe 🙂\tis\nfine"
     text.plain = replace_unsafe_characters(text.plain)

@@ -31,7 +31,9 @@ def two_gangs(folder: Path) -> MemoryCluster:
     return book.wait(60)
 
 
-def test_a_window_answers_for_its_time(two_gangs: MemoryCluster, ganger: Ganger) -> None:
+def test_exported_log_window_gives_same_answers_and_rejects_earlier_times(
+    two_gangs: MemoryCluster, ganger: Ganger
+) -> None:
     ganger("log", "export", "w.jsonl.zst", "--since", "4")
     head = ganger.out("log", "head")
     window = ("--cluster", "w")
@@ -56,7 +58,7 @@ def test_a_window_answers_for_its_time(two_gangs: MemoryCluster, ganger: Ganger)
     )
 
 
-def test_a_redacted_log_tells_no_name_and_a_key_keeps_pseudonyms(
+def test_redacted_exports_hide_names_and_share_pseudonyms_by_key(
     two_gangs: MemoryCluster, ganger: Ganger, folder: Path
 ) -> None:
     ganger("log", "export", "all.jsonl", "--redact-key", "names.json")
@@ -72,7 +74,7 @@ def test_a_redacted_log_tells_no_name_and_a_key_keeps_pseudonyms(
     assert ganger.out("replay", "all.jsonl").splitlines()[0] == counts
 
 
-def test_a_record_of_the_simulator_is_imported_as_it_is(folder: Path, ganger: Ganger) -> None:
+def test_log_import_reads_simulator_records_and_object_lists(folder: Path, ganger: Ganger) -> None:
     (folder / "record.jsonl").write_text(RECORD)
     result = ganger("log", "import", "record.jsonl")
     assert result.code == 0
@@ -105,7 +107,9 @@ def test_a_record_of_the_simulator_is_imported_as_it_is(folder: Path, ganger: Ga
         pytest.param("", "line 1: this is not a ganger-log file", id="empty"),
     ],
 )
-def test_what_cannot_be_imported_says_where(folder: Path, ganger: Ganger, content: str, message: str) -> None:
+def test_log_import_rejects_a_bad_file_with_line_and_reason(
+    folder: Path, ganger: Ganger, content: str, message: str
+) -> None:
     (folder / "bad").write_text(content)
     assert message in ganger.error("log", "import", "bad")
     assert ganger("log", "head").code == 2
@@ -139,7 +143,7 @@ def test_what_cannot_be_imported_says_where(folder: Path, ganger: Ganger, conten
         pytest.param(["import", "-"], "standard input, line 1: this is not a ganger-log file", id="no input"),
     ],
 )
-def test_log_says_what_is_wrong_with_which_file(
+def test_log_export_and_import_errors_name_the_bad_file_or_option(
     two_gangs: MemoryCluster, folder: Path, ganger: Ganger, words: list[str], message: str
 ) -> None:
     (folder / "bad.zst").write_bytes(zstandard.FRAME_HEADER + b"\xff" * 20)
@@ -147,7 +151,9 @@ def test_log_says_what_is_wrong_with_which_file(
     assert [path.name for path in folder.iterdir() if path.name == "x" or path.name.startswith(".")] == []
 
 
-def test_a_window_and_a_fork_say_how_they_can_be_redacted(two_gangs: MemoryCluster, ganger: Ganger) -> None:
+def test_redacting_a_log_window_or_fork_fails_with_instructions(
+    two_gangs: MemoryCluster, ganger: Ganger
+) -> None:
     window = ganger.out("log", "export", "--since", "3")
     ganger("--cluster", "window", "log", "import", "-", stdin=window)
     told = ganger.error("--cluster", "window", "log", "export", "--redact")
@@ -162,6 +168,6 @@ def test_a_window_and_a_fork_say_how_they_can_be_redacted(two_gangs: MemoryClust
     )
 
 
-def test_replay_as_json(two_gangs: MemoryCluster, ganger: Ganger) -> None:
+def test_replay_json_reports_event_count_and_no_divergence(two_gangs: MemoryCluster, ganger: Ganger) -> None:
     told = json.loads(ganger.out("replay", "-o", "json"))
     assert (told["same"], told["events"], told["divergence"]) == (True, int(two_gangs.position), None)

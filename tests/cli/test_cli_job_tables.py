@@ -8,7 +8,7 @@ SACCT = "JobID|Submit|Start|Elapsed|AllocTRES\n1|5|5|01:00:00|cpu=2,gres/gpu=1\n
 
 @pytest.mark.parametrize("flag", [("-f",), ()])
 @pytest.mark.parametrize(("text", "what"), [(JOBS, "a table of jobs"), (SACCT, "a log of sacct")])
-def test_report_points_to_plan(ganger, folder, flag, text, what):
+def test_report_rejects_a_job_table_and_suggests_ganger_plan(ganger, folder, flag, text, what):
     (folder / "my log").write_text(text)
     (line,) = ganger.error("report", *flag, "my log").splitlines()
     assert what in line
@@ -16,14 +16,14 @@ def test_report_points_to_plan(ganger, folder, flag, text, what):
 
 
 @pytest.mark.parametrize("flag", [("-f",), ()])
-def test_a_trace_with_nodes_needs_no_more_flags(ganger, folder, flag):
+def test_suggested_plan_command_omits_node_flags_if_trace_has_nodes(ganger, folder, flag):
     (folder / "trace").mkdir()
     (folder / "trace" / "jobs.csv").write_text(JOBS)
     (folder / "trace" / "nodes.csv").write_text("name,gpu\nn,8\n")
     assert "`ganger plan trace --by namespace`" in ganger.error("report", *flag, "trace")
 
 
-def test_other_files_keep_their_error(ganger, folder):
+def test_report_error_for_other_files_does_not_suggest_plan(ganger, folder):
     (folder / "notes.txt").write_text("from start to end")
     assert "plan" not in ganger.error("report", "-f", "notes.txt")
     assert "plan" not in ganger.error("report", "notes.txt")

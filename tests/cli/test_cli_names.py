@@ -41,7 +41,9 @@ def file(folder: Path) -> str:
         pytest.param(["Llama"], True, id="capitals"),
     ],
 )
-def test_names_of_one_object(ganger: Ganger, file: str, command: str, words: list[str], noted: bool) -> None:
+def test_commands_resolve_every_form_of_an_objects_name(
+    ganger: Ganger, file: str, command: str, words: list[str], noted: bool
+) -> None:
     told = ganger(command, *words, "-f", file)
     assert told.code in (0, 1), told.err
     assert "llama" in told.out
@@ -67,7 +69,7 @@ def test_names_of_one_object(ganger: Ganger, file: str, command: str, words: lis
         pytest.param(["lamma"], "in its name; similar: podgroup/llama -n research", id="misspelt"),
     ],
 )
-def test_a_given_namespace_counts(
+def test_not_found_error_suggests_other_namespaces_and_similar_names(
     ganger: Ganger, file: str, command: str, words: list[str], text: str
 ) -> None:
     told = ganger(command, *words, "-f", file)
@@ -76,11 +78,13 @@ def test_a_given_namespace_counts(
 
 
 @pytest.mark.parametrize("command", READING)
-def test_a_file_without_its_option(ganger: Ganger, file: str, command: str) -> None:
+def test_file_given_as_an_argument_fails_with_a_hint_to_use_f(
+    ganger: Ganger, file: str, command: str
+) -> None:
     assert ganger.error(command, "llama", file).startswith(f"error: for a file, use -f {file} ")
 
 
-def test_a_pod_that_had_its_node_before_the_file_was_saved(ganger: Ganger, folder: Path) -> None:
+def test_why_claims_no_binding_time_or_cause_for_a_saved_bound_pod(ganger: Ganger, folder: Path) -> None:
     """When it got that is not in the log, and another scheduler may have chosen it."""
     (folder / "pod.json").write_text(json.dumps(pod("web", nodeName="n1")))
     told = ganger("why", "web", "-f", "pod.json").out
@@ -88,13 +92,13 @@ def test_a_pod_that_had_its_node_before_the_file_was_saved(ganger: Ganger, folde
     assert "Since" not in told
 
 
-def test_the_queue_of_a_gated_gang(ganger: Ganger) -> None:
+def test_get_podgroups_shows_a_gated_volcano_gang_as_gated(ganger: Ganger) -> None:
     volcano = Path(__file__).resolve().parents[2] / "examples" / "clusters" / "volcano.json"
     (_, row) = ganger("get", "podgroups", "-f", str(volcano)).out.splitlines()
     assert row.split()[5:7] == ["Gated", "gated"]
 
 
-def test_the_pods_of_a_gang_of_another_system(ganger: Ganger) -> None:
+def test_get_and_describe_link_kai_pods_to_their_podgroup(ganger: Ganger) -> None:
     kai = str(Path(__file__).resolve().parents[2] / "examples" / "clusters" / "kai.json")
     header, *rows = ganger("get", "pods", "-f", kai).out.splitlines()
     assert "GROUP" in header
@@ -102,7 +106,7 @@ def test_the_pods_of_a_gang_of_another_system(ganger: Ganger) -> None:
     assert f"  {rows[0].split()[0]} " in ganger("describe", "podgroup", "train", "-f", kai).out
 
 
-def test_commands_for_exact_names(ganger: Ganger, file: str) -> None:
+def test_get_and_whatif_need_the_namespace_and_hint_at_the_right_one(ganger: Ganger, file: str) -> None:
     assert "llama" in ganger("get", "podgroup/research/llama", "--from", file).out
     missing = "not found; found in namespace research\n"
     assert ganger("get", "podgroup/llama", "--from", file).err.endswith(missing)
@@ -112,7 +116,7 @@ def test_commands_for_exact_names(ganger: Ganger, file: str) -> None:
     assert ganger("get", "podgroups", "--from", file).err.endswith(empty)
 
 
-def test_one_wrong_letter_in_a_short_name_gets_the_real_name(ganger) -> None:
+def test_typo_in_a_short_name_suggests_the_real_name(ganger) -> None:
     assert (
         "similar: podgroup/llm" in ganger("why", "lmm", "-f", str(REPO / "examples/clusters/native.json")).err
     )
@@ -126,11 +130,11 @@ def test_one_wrong_letter_in_a_short_name_gets_the_real_name(ganger) -> None:
         (["huge", "-n", "tema"], "elsewhere: job/huge-model -n team"),
     ],
 )
-def test_a_job_without_pods_is_suggested(ganger, folder, command, words, hint):
+def test_not_found_error_also_suggests_jobs_without_pods(ganger, folder, command, words, hint):
     (folder / "jobs.json").write_text(json.dumps({"kind": "List", "items": [batch_job("huge-model")]}))
     assert ganger(command, *words, "--from", "jobs.json").err.endswith(f"in its name; {hint}\n")
 
 
-def test_a_saved_cluster_sends_a_question_about_the_past_to_the_record(ganger):
+def test_why_at_a_past_time_on_a_dump_points_to_ganger_record(ganger):
     error = ganger("why", "llm", "--at", "-1h", "-f", str(REPO / "examples/clusters/native.json")).err
     assert error.endswith("run `ganger` without -f or --context on the store of `ganger record`\n")

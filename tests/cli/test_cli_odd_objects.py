@@ -30,7 +30,7 @@ ODD_VALUES: tuple[Any, ...] = (
 )
 
 
-def _secretive(manifest: Object) -> Object:
+def _with_secrets(manifest: Object) -> Object:
     """`manifest` with a secret wherever objects of running clusters have some."""
     metadata = manifest["metadata"]
     metadata["annotations"] = {
@@ -55,7 +55,7 @@ def _secretive(manifest: Object) -> Object:
     return manifest
 
 
-def _volcano(name: str) -> Object:
+def _volcano_group(name: str) -> Object:
     return {
         "apiVersion": "scheduling.volcano.sh/v1beta1",
         "kind": "PodGroup",
@@ -66,7 +66,7 @@ def _volcano(name: str) -> Object:
 
 
 def _workload(name: str) -> Object:
-    template = _secretive({"spec": pod("x")["spec"], "metadata": {"labels": {"a": "b"}}})
+    template = _with_secrets({"spec": pod("x")["spec"], "metadata": {"labels": {"a": "b"}}})
     return {
         "apiVersion": "kueue.x-k8s.io/v1beta1",
         "kind": "Workload",
@@ -90,13 +90,13 @@ def cluster() -> list[Object]:
         {**pod("web", cpu=1), "status": {"phase": "Running", "startTime": "2026-12-17T07:00:00Z"}},
         composite("tree", 1, **topology_constraint("zone")),
         *group_with_pods("left", 1, [1], parent="tree"),
-        _volcano("foreign"),
+        _volcano_group("foreign"),
         pod("foreign-0", annotations={"scheduling.k8s.io/group-name": "foreign"}, schedulerName="volcano"),
         _workload("queued"),
     ]
     objects[6]["status"] = {"phase": "Pending", "conditions": [refused]}
     objects[8]["spec"]["nodeName"] = "n1"
-    return [_secretive(deepcopy(each)) for each in objects]
+    return [_with_secrets(deepcopy(each)) for each in objects]
 
 
 @st.composite
@@ -149,7 +149,7 @@ def _settings() -> Iterator[None]:
 
 @settings(max_examples=rounds(6, ci=100))
 @given(st.data())
-def test_a_log_of_odd_objects_can_be_read(data: st.DataObject) -> None:
+def test_malformed_objects_neither_crash_commands_nor_leak_secrets(data: st.DataObject) -> None:
     objects = data.draw(mutated())
     if data.draw(st.booleans()):
         text = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
@@ -182,7 +182,7 @@ def test_a_log_of_odd_objects_can_be_read(data: st.DataObject) -> None:
 @pytest.mark.parametrize(
     ("field", "value"), [("namespace", None), ("namespace", "a\0"), ("name", "a\0")], ids=repr
 )
-def test_an_object_with_an_odd_key_does_not_refuse_its_file(
+def test_invalid_name_or_namespace_does_not_fail_the_whole_import(
     field: str, value: str | None, tmp_path: Path
 ) -> None:
     for number in range(len(cluster())):

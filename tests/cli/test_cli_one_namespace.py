@@ -26,8 +26,8 @@ WORKLOAD = Kind(name="Workload", group="kueue.x-k8s.io", versions=(), plural="wo
 IN_KUEUE = json.loads((REPO / "examples/clusters/kueue.json").read_text())["items"]
 
 
-def saved(objects, namespace, forbidden=(NODE,)):
-    """The options that ask about such a dump of `objects`."""
+def dump_options(objects, namespace, forbidden=(NODE,)):
+    """Write such a dump of `objects`, and return the options that read it."""
     refused = dict.fromkeys((PRIORITY_CLASS, *CLAIM_KINDS, *forbidden)) | {POD: namespace}
     items = [
         each
@@ -41,15 +41,15 @@ def saved(objects, namespace, forbidden=(NODE,)):
     return "-f", "own.json", "-n", namespace
 
 
-def asked(name):
+def case_arguments(name):
     ask = json.loads((REPORTS / name / "case.json").read_text())["ask"]
     return ask, ask[ask.index("-n") + 1]
 
 
 @pytest.mark.parametrize("name", sample(sorted(each.name for each in REPORTS.glob("*/")), every=5))
-def test_one_line_is_about_rights_and_nothing_forbidden_is_advised(ganger, name):
-    ask, namespace = asked(name)
-    _, out, err = ganger("why", *ask, *saved(report(name), namespace))
+def test_why_notes_missing_rights_once_and_advises_nothing_forbidden(ganger, name):
+    ask, namespace = case_arguments(name)
+    _, out, err = ganger("why", *ask, *dump_options(report(name), namespace))
     (line,) = (each for each in (out + err).splitlines() if re.search("rights|Role", each))
     assert f"only namespace {namespace}" in line
     assert "--server" in line
@@ -58,31 +58,33 @@ def test_one_line_is_about_rights_and_nothing_forbidden_is_advised(ganger, name)
 
 @pytest.mark.parametrize("forbidden", [(NODE,), ()], ids=["without Nodes", "with Nodes"])
 def test_the_report_does_not_count_the_gpus_of_the_cluster(ganger, forbidden):
-    out = ganger("report", *saved(report("fragmented"), asked("fragmented")[1], forbidden)).out
+    out = ganger(
+        "report", *dump_options(report("fragmented"), case_arguments("fragmented")[1], forbidden)
+    ).out
     assert "cannot tell how many of the cluster's GPUs were idle" in out
     assert " 0 GPU-hours" not in out
 
 
-def test_the_refusal_of_a_pod_comes_before_pods_that_do_not_exist_yet(ganger):
+def test_why_ranks_a_scheduler_refusal_before_pods_not_yet_created(ganger):
     objects = json.loads(gzip.decompress((REPORTS.parent / "one_namespace/ray-no-room.json.gz").read_bytes()))
-    told = ganger("why", "rayjob/embed", *saved(objects, "lab-9bdd"), "-o", "json")
+    told = ganger("why", "rayjob/embed", *dump_options(objects, "lab-9bdd"), "-o", "json")
     cause, *others = json.loads(told.out)["findings"]
     assert cause["clauses"] == ["default-scheduler says: 4 Insufficient nvidia.com/gpu"]
     assert "controller.podsNotMade" in [each["code"] for each in others]
 
 
-def test_an_event_gives_the_reason_of_a_forbidden_workload(ganger):
-    out = ganger("why", "job/train", *saved(IN_KUEUE, "default", (NODE, WORKLOAD))).out
+def test_why_reads_quota_reason_from_an_event_if_workloads_are_forbidden(ganger):
+    out = ganger("why", "job/train", *dump_options(IN_KUEUE, "default", (NODE, WORKLOAD))).out
     assert "insufficient quota for nvidia.com/gpu in flavor h100" in out
     assert not FORBIDDEN_ADVICE.search(out)
 
 
 def test_an_empty_list_does_not_advise_all_namespaces(ganger):
-    code, out, _ = ganger("why", *saved(IN_KUEUE, "empty", forbidden=()))
+    code, out, _ = ganger("why", *dump_options(IN_KUEUE, "empty", forbidden=()))
     assert (code, out.splitlines()[0]) == (0, "No job in namespace empty is known to wait.")
 
 
-def test_errors_of_kubectl_share_a_line():
+def test_forbidden_errors_of_kubectl_merge_into_one_missing_rights_line():
     lacks = [
         describe_kubectl_refusal("Nodes", "nodes"),
         "a.json is empty",
@@ -106,11 +108,11 @@ def test_errors_of_kubectl_share_a_line():
         ("1 Too many pods, 2 reserved for llama", []),
     ],
 )
-def test_a_cause_has_only_fixed_words_of_the_scheduler(reasons, expected):
+def test_known_reasons_extracts_scheduler_phrases_without_user_names(reasons, expected):
     assert sanitized_reasons(f"0/3 nodes are available: {reasons}. preemption: not eligible", []) == expected
 
 
-def test_each_line_of_kai_is_a_reason():
+def test_known_reasons_splits_a_kai_message_into_one_reason_per_line():
     reasons = ["1 node(s) didn't have enough resources: GPUs", "3 node is unschedulable"]
     assert (
         sanitized_reasons("no nodes with enough resources were found: {}. \n{}.".format(*reasons), [])
@@ -118,15 +120,15 @@ def test_each_line_of_kai_is_a_reason():
     )
 
 
-def test_a_forbidden_workload_is_not_asked_for(ganger):
+def test_why_does_not_advise_dumping_forbidden_kueue_workloads(ganger):
     objects = [each for each in IN_KUEUE if each["kind"] != "Event"]
-    out = ganger("why", "job/train", *saved(objects, "default", (NODE, WORKLOAD))).out
+    out = ganger("why", "job/train", *dump_options(objects, "default", (NODE, WORKLOAD))).out
     assert "Kueue" in out
     assert not FORBIDDEN_ADVICE.search(out)
 
 
-def test_nodes_with_unread_pods_are_not_said_to_have_room(ganger):
-    out = ganger("why", "job/train", *saved(IN_KUEUE, "default", forbidden=())).out
+def test_why_cannot_tell_room_if_other_namespaces_pods_are_unread(ganger):
+    out = ganger("why", "job/train", *dump_options(IN_KUEUE, "default", forbidden=())).out
     assert "its queue lacks quota" in out
     assert "cannot tell whether there is room" in out
 
@@ -134,22 +136,22 @@ def test_nodes_with_unread_pods_are_not_said_to_have_room(ganger):
 A_NODE = next(each["metadata"]["name"] for each in IN_KUEUE if each["kind"] == "Node")
 
 
-def test_a_node_may_have_less_free_than_is_shown(ganger):
-    out = ganger("why", f"node/{A_NODE}", *saved(IN_KUEUE, "default", forbidden=())).out
+def test_why_node_warns_that_less_may_be_free_if_pods_are_unread(ganger):
+    out = ganger("why", f"node/{A_NODE}", *dump_options(IN_KUEUE, "default", forbidden=())).out
     assert "less may be free" in " ".join(out.split())
     assert (
         "less may be" not in ganger("why", f"node/{A_NODE}", "-f", REPO / "examples/clusters/kueue.json").out
     )
 
 
-def test_a_forbidden_node_is_not_said_to_be_missing(ganger):
-    err = ganger("why", f"node/{A_NODE}", *saved(IN_KUEUE, "default")).err
+def test_forbidden_node_is_reported_as_unreadable_not_as_missing(ganger):
+    err = ganger("why", f"node/{A_NODE}", *dump_options(IN_KUEUE, "default")).err
     assert "not found" not in err
     assert "nodes could not be read" in err
 
 
-def refused(message, *more, **spec):
-    """A Pod that the scheduler has refused with `message`."""
+def refused_pod_cluster(message, *more, **spec):
+    """Return a Node, a Pod that the scheduler has refused with `message`, and `more`."""
     condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
     condition["message"] = f"0/1 nodes are available: {message}."
     status = {"phase": "Pending", "conditions": [condition]}
@@ -164,25 +166,25 @@ def refused(message, *more, **spec):
         ("1 node(s) were unschedulable", "why the nodes are cordoned"),
     ],
 )
-def test_the_step_suits_the_reason_of_the_scheduler(ganger, message, step):
-    assert step in ganger("why", "pod/p", *saved(refused(message), "team")).out
+def test_suggested_next_step_matches_the_schedulers_refusal_reason(ganger, message, step):
+    assert step in ganger("why", "pod/p", *dump_options(refused_pod_cluster(message), "team")).out
 
 
-def test_forbidden_storage_classes_are_not_said_to_be_missing(ganger):
+def test_forbidden_storage_classes_are_not_reported_as_missing(ganger):
     wanted = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
-    objects = refused(
+    objects = refused_pod_cluster(
         "pod has unbound immediate PersistentVolumeClaims",
         thing("PersistentVolumeClaim", "data", spec=wanted),
         volumes=[{"name": "d", "persistentVolumeClaim": {"claimName": "data"}}],
     )
-    out = ganger("why", "pod/p", *saved(objects, "team", forbidden=())).out
+    out = ganger("why", "pod/p", *dump_options(objects, "team", forbidden=())).out
     assert "install a provisioner" not in out
     assert "set a StorageClass in PersistentVolumeClaim data" in out
 
 
-def test_a_user_who_may_only_list_nodes_is_not_told_to_change_them(ganger):
-    _, waiting = refused("1 node(s) were unschedulable")
+def test_uncordon_advice_is_addressed_to_the_administrator(ganger):
+    _, waiting = refused_pod_cluster("1 node(s) were unschedulable")
     cordoned = NODE_OBJECT | {"spec": {"unschedulable": True}}
-    out = ganger("why", "pod/p", *saved([cordoned, waiting], "team", forbidden=())).out
+    out = ganger("why", "pod/p", *dump_options([cordoned, waiting], "team", forbidden=())).out
     assert "for your administrator: uncordon" in out
     assert "kubectl uncordon" not in out

@@ -16,7 +16,7 @@ def _items(result):
     return json.loads(result.out)["items"]
 
 
-def test_why_without_a_name_lists_what_has_not_started(ganger, book):
+def test_why_without_a_name_lists_jobs_that_have_not_started(ganger, book):
     listed = ganger("why", "-o", "json")
     assert listed.code == 1
     assert {each["job"]["name"] for each in _items(listed)} == {"big", "few", "held"}
@@ -43,7 +43,7 @@ def test_a_job_is_listed_if_it_has_not_started(ganger, folder, name):
     assert listed.code == case["exit"]
 
 
-def test_the_list_is_a_table_with_whole_names(ganger, folder):
+def test_why_lists_jobs_in_a_table_without_truncating_names(ganger, folder):
     saved = json.dumps({"apiVersion": "v1", "kind": "List", "items": report("taint")})
     name = next(each["metadata"]["name"] for each in report("taint") if each["kind"] == "Job")
     (folder / "cluster.json").write_text(saved.replace(f'"{name}"', f'"{name}{"-long" * 11}"'))
@@ -56,27 +56,27 @@ def test_the_list_is_a_table_with_whole_names(ganger, folder):
 
 
 @pytest.mark.parametrize("asked", ["-A", "llm"])
-def test_yaml_has_what_json_has(ganger, asked):
+def test_why_prints_the_same_data_as_yaml_and_json(ganger, asked):
     as_json, as_yaml = (
         ganger("why", asked, "-f", str(CLUSTERS / "native.json"), "-o", each).out for each in ("json", "yaml")
     )
     assert yaml.safe_load(as_yaml) == json.loads(as_json)
 
 
-def test_an_exported_log_can_be_asked(ganger, book):
+def test_why_answers_from_an_exported_log_as_from_the_store(ganger, book):
     assert ganger("log", "export", "incident.jsonl.zst").code == 0
     asked = ganger("why", "podgroup/big", "-f", "incident.jsonl.zst", "--level", "0")
     assert (asked.code, asked.out) == (1, ganger("why", "podgroup/big", "--level", "0").out)
     assert "give it alone" in ganger.error("why", "-f", "incident.jsonl.zst", "-f", "incident.jsonl.zst")
 
 
-def test_a_story_tells_a_finding_once(ganger):
+def test_history_story_prints_each_finding_only_once(ganger):
     story = ganger("history", "--story", "llm", "-f", str(CLUSTERS / "audit.jsonl")).out
     assert story.count("Unschedulable: ") == 1
     assert story.count("(blocks)") == 1
 
 
-def test_the_queue_of_one_namespace(ganger, book):
+def test_queue_filters_by_namespace_unless_all_are_requested(ganger, book):
     whole = ganger.out("queue")
     assert "PodGroup/default/big" in ganger.out("queue", "-n", "default")
     assert ganger.out("queue", "-A", "-n", "team-a") == whole

@@ -62,22 +62,24 @@ def test_every_reading_command_takes_files(
         pytest.param("workload.kueue.x-k8s.io/job-train-ca753", "kueue", id="Kueue"),
     ],
 )
-def test_names_as_kubectl_prints_them(ganger: Ganger, name: str, file: str) -> None:
+def test_why_accepts_group_qualified_volcano_kai_and_kueue_names(
+    ganger: Ganger, name: str, file: str
+) -> None:
     told = ganger("why", name, "--level", "0", "-f", str(EXAMPLES / f"{file}.json"))
     assert told.out.startswith("Workload default/" if file == "kueue" else "PodGroup default/")
 
 
-def test_a_job_as_kubectl_prints_it(ganger: Ganger) -> None:
+def test_why_accepts_a_job_named_with_its_api_group(ganger: Ganger) -> None:
     told = ganger("why", "job.batch/train", "--level", "0", "-f", str(EXAMPLES / "kueue.json"))
     assert told.out == "Job default/train cannot start: its queue lacks quota, even if all other jobs end\n"
 
 
-def test_standard_input(ganger: Ganger, folder: Path) -> None:
+def test_why_reads_a_cluster_dump_from_standard_input(ganger: Ganger, folder: Path) -> None:
     text = Path(dump(folder / "a.yaml", *NODES, *GANG)).read_text()
     assert "llama is Unschedulable" in ganger("why", "llama", "-f", "-", stdin=text).out
 
 
-def test_what_changed_between_two_files(ganger: Ganger, folder: Path) -> None:
+def test_diff_of_two_dumps_lists_created_and_deleted_objects(ganger: Ganger, folder: Path) -> None:
     first = dump(folder / "first.yaml", *NODES, *GANG)
     second = dump(folder / "second.yaml", *NODES, node("n2", gpu=8), *GANG[:2])
     told = ganger("diff", "--from", first, "--to", second)
@@ -98,7 +100,9 @@ def test_what_changed_between_two_files(ganger: Ganger, folder: Path) -> None:
         pytest.param(["--from", "a.yaml", "--server", "http://x"], "either --server or files", id="both"),
     ],
 )
-def test_what_cannot_be_compared(ganger: Ganger, folder: Path, words: list[str], told: str) -> None:
+def test_diff_rejects_missing_files_and_mixed_sources(
+    ganger: Ganger, folder: Path, words: list[str], told: str
+) -> None:
     dump(folder / "a.yaml", *NODES)
     assert told in ganger.error("diff", *words)
 
@@ -126,7 +130,7 @@ def kubeconfig(folder: Path) -> Iterator[Path]:
         pytest.param(["-n", "default"], "pod/web-0\n", "", id="given"),
     ],
 )
-def test_a_running_cluster_and_its_namespace(
+def test_get_defaults_to_the_namespace_of_the_kubeconfig_context(
     ganger: Ganger, kubeconfig: Path, options: list[str], out: str, err: str
 ) -> None:
     told = ganger("get", "pods", "-o", "name", "--kubeconfig", str(kubeconfig), *options)
@@ -134,7 +138,9 @@ def test_a_running_cluster_and_its_namespace(
     assert told.err.endswith(err)
 
 
-def test_with_rights_in_one_namespace_the_given_one_is_read(ganger: Ganger, folder: Path) -> None:
+def test_get_falls_back_to_the_given_namespace_if_listing_all_is_forbidden(
+    ganger: Ganger, folder: Path
+) -> None:
     with small_cluster(ScriptedApiServer()).running() as server:
         server.answer("/api/v1/pods", "refused/one-kind-403")
         server.answer("/api/v1/namespaces/research/pods", "list/pages-3")
@@ -144,7 +150,9 @@ def test_with_rights_in_one_namespace_the_given_one_is_read(ganger: Ganger, fold
     assert "only namespace research could be read" in told.err
 
 
-def test_a_file_and_the_running_cluster(ganger: Ganger, folder: Path, kubeconfig: Path) -> None:
+def test_diff_compares_a_dump_with_the_running_cluster(
+    ganger: Ganger, folder: Path, kubeconfig: Path
+) -> None:
     first = dump(folder / "first.yaml", *NODES)
     told = ganger("diff", "--from", first, "--kubeconfig", str(kubeconfig), "-o", "json")
     assert {"Node/n1", "Pod/default/web-0"} <= {each["object"] for each in json.loads(told.out)["objects"]}
@@ -188,7 +196,7 @@ def test_kubectl_finds_the_plugin(folder: Path) -> None:
     assert "PodGroup default/llama is " in done.stdout
 
 
-def test_the_past_is_judged_with_nodes_of_another_file(ganger: Ganger, folder: Path) -> None:
+def test_why_at_a_past_time_uses_nodes_from_another_file(ganger: Ganger, folder: Path) -> None:
     """A recording that begins late does not describe the Nodes, but they were there."""
     changes = read_changes(RECORDINGS / "gang-lacks-gpus.jsonl")
     last = next(at for at, each in enumerate(changes) if each["object"]["metadata"]["name"] == "n4")
@@ -209,7 +217,7 @@ def test_the_past_is_judged_with_nodes_of_another_file(ganger: Ganger, folder: P
     assert "; ganger agrees" in ganger("why", "llm", "--at", past).out
 
 
-def test_what_is_missing_is_said(ganger: Ganger, folder: Path) -> None:
+def test_queue_warns_about_forbidden_podgroups_and_missing_nodes(ganger: Ganger, folder: Path) -> None:
     with small_cluster(ScriptedApiServer()).running() as server:
         server.forbid("podgroups")
         told = ganger("queue", "--kubeconfig", str(write_kubeconfig(folder, server.url)))

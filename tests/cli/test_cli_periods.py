@@ -26,7 +26,9 @@ def hourly(folder: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[MemoryClus
 
 
 @pytest.mark.parametrize("line", [*REMOTE, "disagreements", "plan --workers 1 --policy gpu"])
-def test_an_age_needs_no_minus(ganger: Ganger, hourly: MemoryCluster, line: str) -> None:
+def test_since_and_until_accept_an_age_without_a_minus_sign(
+    ganger: Ganger, hourly: MemoryCluster, line: str
+) -> None:
     answer = ganger(*line.split(), "--since", "2.5h", "--until", "30m")
     assert "--since" not in answer.err
     assert answer == ganger(*line.split(), "--since=-150m", "--until=-30m")
@@ -36,7 +38,9 @@ def test_an_age_needs_no_minus(ganger: Ganger, hourly: MemoryCluster, line: str)
 
 
 @pytest.mark.parametrize("line", REMOTE)
-def test_a_server_gives_the_same_period(ganger: Ganger, hourly: MemoryCluster, line: str) -> None:
+def test_since_and_until_give_the_same_output_from_server_and_store(
+    ganger: Ganger, hourly: MemoryCluster, line: str
+) -> None:
     words = *line.split(), "--since", "150m", "--until", "30m"
     with serving(hourly) as url:
         assert ganger(*words, "--server", url).out == ganger(*words).out != ""
@@ -44,13 +48,13 @@ def test_a_server_gives_the_same_period(ganger: Ganger, hourly: MemoryCluster, l
 
 
 @pytest.mark.parametrize("line", ["timeline -o json", "diff", "log export"])
-def test_from_and_to_still_work(ganger: Ganger, hourly: MemoryCluster, line: str) -> None:
+def test_from_and_to_are_aliases_of_since_and_until(ganger: Ganger, hourly: MemoryCluster, line: str) -> None:
     answer = ganger(*line.split(), "--from", "-150m", "--to", "-30m")
     assert answer.out
     assert answer == ganger(*line.split(), "--since", "150m", "--until", "30m")
 
 
-def test_the_tools_of_an_agent_take_a_period(hourly: MemoryCluster, folder: Path) -> None:
+def test_mcp_report_and_history_tools_filter_by_period(hourly: MemoryCluster, folder: Path) -> None:
     with in_process(store=folder / "ganger.db") as agent:
         assert agent.ask("report", since="150m", until="30m")["total"]["jobs"] == 2
         steps = [agent.ask("history", name="node/n1", **period) for period in ({}, {"since": "150m"})]

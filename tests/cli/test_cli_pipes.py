@@ -1,4 +1,4 @@
-"""Files that come through a pipe: whoever sends them slowly holds up nobody."""
+"""Input through a pipe: a slow sender blocks no other process."""
 
 import io
 import os
@@ -42,7 +42,9 @@ def _program(*words: str) -> list[str]:
 
 
 @pytest.mark.sampled(every=2)
-def test_an_import_waits_without_a_lock(location: str, store: Store, large_log: bytes) -> None:
+def test_log_import_does_not_lock_the_store_while_reading_a_slow_pipe(
+    location: str, store: Store, large_log: bytes
+) -> None:
     settings = {name: value for name, value in os.environ.items() if name not in SETTINGS}
     importing = Forked(
         _program("--store", location, "log", "import", "-"),
@@ -64,7 +66,7 @@ def test_an_import_waits_without_a_lock(location: str, store: Store, large_log: 
     assert head.position == 12
 
 
-def test_a_pipe_that_has_a_name_is_read_once(tmp_path: Path, large_log: bytes) -> None:
+def test_replay_reads_a_log_from_a_named_pipe(tmp_path: Path, large_log: bytes) -> None:
     """As the shell makes them for `ganger replay <(zstd -dc log.zst)`."""
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
@@ -75,7 +77,7 @@ def test_a_pipe_that_has_a_name_is_read_once(tmp_path: Path, large_log: bytes) -
 
 
 @pytest.mark.parametrize("words", ["why job/train -f -", "log import -"])
-def test_a_pipe_is_not_copied_beyond_the_limit(
+def test_oversized_stdin_is_rejected_without_reading_it_all(
     ganger: Ganger, monkeypatch: pytest.MonkeyPatch, words: str
 ) -> None:
     monkeypatch.setattr("ganger.sources.saved.limits.MOST_OF_DUMP", PIPE)

@@ -21,8 +21,8 @@ from support.api_servers.real_api_server import HOW_TO_INSTALL, TIMEOUT_S, has_p
 from support.commands.forking import Forked
 from support.commands.serving import GANGER
 from support.objects.gpu_cluster import nodes
-from tests.plan.test_as_it_happened import two_jobs
-from tests.plan.test_runs import Story
+from tests.plan.test_node_and_job_changes import two_jobs
+from tests.plan.test_runs import LiveRun
 
 pytestmark = pytest.mark.processes
 
@@ -33,16 +33,16 @@ def trace(folder):
     return "trace"
 
 
-def test_a_run_that_starts_a_job_which_never_started_is_not_exact(ganger, folder):
+def test_plan_reports_a_deviation_if_it_starts_a_never_started_job(ganger, folder):
     (folder / "objects.json").write_text(json.dumps({"kind": "List", "items": [node("n"), pod("p")]}))
     ganger("log", "import", "objects.json")
     assert "p95 by +0s, never started by -1." in ganger.out("plan", "--workers", "1")
 
 
-def test_nodes_are_as_recorded_unless_a_number_is_asked_for(ganger, folder):
+def test_plan_uses_recorded_nodes_unless_a_goal_varies_their_number(ganger, folder):
     first, second = nodes(2)
     with closing(open_store(str(folder / "ganger.db"), create=True, durable=False)) as store:
-        Story(store, first, *two_jobs()).then(40, second).then(500)
+        LiveRun(store, first, *two_jobs()).then(40, second).then(500)
     words = ("plan", "--workers", "1", "--policy", "kube-scheduler")
     runs = json.loads(ganger.out(*words, "-o", "json"))["runs"]
     assert [(run["nodes"], run["nodesAsRecorded"], run["waitSeconds"]["max"]) for run in runs] == [
@@ -54,7 +54,7 @@ def test_nodes_are_as_recorded_unless_a_number_is_asked_for(ganger, folder):
     assert " ".join(" ".join(lines).split()).endswith("so many nodes are in service for the whole run.")
 
 
-def test_a_store_is_shown_beside_its_runs_and_is_not_changed(ganger, folder, trace):
+def test_plan_shows_recorded_waits_beside_runs_and_leaves_store_unchanged(ganger, folder, trace):
     ganger("simulate", trace, "--policy", "gpu")
     before = (folder / "ganger.db").read_bytes()
     lines = ganger.out("plan", "--nodes", "6").splitlines()
@@ -65,7 +65,7 @@ def test_a_store_is_shown_beside_its_runs_and_is_not_changed(ganger, folder, tra
 
 
 @pytest.mark.slow
-def test_a_goal_is_searched_and_drawn_and_workers_make_no_difference(ganger, folder, trace):
+def test_goal_finds_and_charts_fewest_nodes_for_any_worker_count(ganger, folder, trace):
     words = ("plan", trace, "--policy", "gpu", "--goal", "p95=10m")
     plan = json.loads(ganger.out(*words, "--workers", "1", "-o", "json"))
     assert json.loads(ganger.out(*words, "--workers", "3", "-o", "json")) == plan
@@ -78,7 +78,7 @@ def test_a_goal_is_searched_and_drawn_and_workers_make_no_difference(ganger, fol
     assert len(points) == 4 * len(p95)
 
 
-def test_a_policy_can_be_a_file(ganger, folder, trace):
+def test_plan_accepts_a_scheduler_config_file_as_policy(ganger, folder, trace):
     config = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
     (folder / "oldest.json").write_text(
         json.dumps({**config, "ganger": {"policy": "gpu", "order": "oldest"}})
@@ -92,7 +92,7 @@ def test_a_policy_can_be_a_file(ganger, folder, trace):
     assert plan["runs"][0]["waitSeconds"]["mean"] < plan["runs"][1]["waitSeconds"]["mean"]
 
 
-def test_a_goal_that_no_number_of_nodes_meets(ganger, folder):
+def test_plan_exits_1_if_no_number_of_nodes_meets_the_goal(ganger, folder):
     (folder / "nodes.csv").write_text("name,cpu_milli,memory_mib,gpu\ngpus,1000,1024,8\nplain,1000,1024,0\n")
     jobs = "job,submit_s,duration_s,pods,min_count,cpu_milli,memory_mib,gpu\na,0,99,1,1,,,8\nb,0,99,1,1,,,8\n"
     (folder / "jobs.csv").write_text(jobs)
@@ -116,13 +116,13 @@ def test_a_goal_that_no_number_of_nodes_meets(ganger, folder):
         (("--since", "20", "--until", "10"), "--until must be after --since"),
     ],
 )
-def test_bad_input(ganger, trace, words, error):
+def test_plan_rejects_invalid_options_with_a_specific_error(ganger, trace, words, error):
     if "trace" not in words:
         ganger("simulate", trace)
     assert error in ganger.error("plan", *words)
 
 
-def test_without_a_store_it_names_what_it_can_plan_with(ganger):
+def test_plan_without_a_store_asks_for_a_trace(ganger):
     assert "there is no store to plan with: name a TRACE" in ganger.error("plan")
 
 
@@ -143,7 +143,7 @@ def free_port():
         return taken.getsockname()[1]
 
 
-def test_a_dask_address_that_does_not_answer(ganger, trace, monkeypatch):
+def test_plan_fails_if_the_dask_scheduler_is_unreachable(ganger, trace, monkeypatch):
     monkeypatch.setattr("ganger.plan.executors._CONNECT_TIMEOUT_S", 0.2)
     address = f"127.0.0.1:{free_port()}"
     assert f"the Dask scheduler at {address} does not answer" in ganger.error(
@@ -198,7 +198,7 @@ def test_a_record_of_a_real_kube_apiserver_is_planned_under_both_policies(ganger
     assert all(run["waitSeconds"]["max"] > 0 and not run["neverStarted"] for run in plan["runs"])
 
 
-def test_a_log_of_slurm_tells_how_many_nodes_are_enough(ganger, folder):
+def test_plan_finds_the_needed_node_count_from_a_slurm_log(ganger, folder):
     job = "{}|0|60|01:00:00|cpu=8,gres/gpu=8,node=1\n"
     (folder / "log").write_text("JobID|Submit|Start|Elapsed|AllocTRES\n" + "".join(map(job.format, range(3))))
     words = ("plan", "log", "--policy", "gpu", "--workers", "1", "--goal", "max=1h")
@@ -208,25 +208,29 @@ def test_a_log_of_slurm_tells_how_many_nodes_are_enough(ganger, folder):
     assert "2 nodes are enough and 1 is not" in answer
 
 
-def apply(ganger, folder, *items):
+def apply_and_run(ganger, folder, *items):
     (folder / "objects.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
     ganger.out("apply", "-f", "objects.json")
     assert ganger("run", "--until-settled", "--virtual-time").code == 0
 
 
 @pytest.mark.parametrize(("goal", "services"), [("max=1d", 1), ("mean=1m", 4)])
-def test_a_job_in_place_that_finds_no_node_misses_the_goal(ganger, folder, goal, services):
+def test_goal_needs_nodes_for_already_running_pods_too(ganger, folder, goal, services):
     nodes = (node(f"n{each}", gpu=8) for each in range(6))
-    apply(ganger, folder, *nodes, *(pod(f"s{each}", gpu=8, node=f"n{each}") for each in range(services)))
-    apply(ganger, folder, pod("job", gpu=1, annotations={"ganger.dev/run-seconds": "600"}))
+    apply_and_run(
+        ganger, folder, *nodes, *(pod(f"s{each}", gpu=8, node=f"n{each}") for each in range(services))
+    )
+    apply_and_run(ganger, folder, pod("job", gpu=1, annotations={"ganger.dev/run-seconds": "600"}))
     answer = ganger.out("plan", "--policy", "gpu", "--workers", "1", "--goal", goal)
     assert f"under gpu, {services + 1} nodes are enough" in answer
 
 
-def test_a_victim_that_never_runs_again_misses_the_goal(ganger, folder):
+def test_preempted_pod_that_never_runs_again_misses_the_goal(ganger, folder):
     high = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": {"name": "high"}}
-    apply(ganger, folder, {**high, "value": 9}, node("n0", gpu=8), node("n1", gpu=8), pod("low", gpu=8))
-    apply(ganger, folder, pod("urgent", gpu=8, priorityClassName="high"))
+    apply_and_run(
+        ganger, folder, {**high, "value": 9}, node("n0", gpu=8), node("n1", gpu=8), pod("low", gpu=8)
+    )
+    apply_and_run(ganger, folder, pod("urgent", gpu=8, priorityClassName="high"))
     answer = ganger.out("plan", "--policy", "gpu", "--workers", "1", "--goal", "p95=1h")
     assert "under gpu, 2 nodes are enough and 1 is not" in answer
     assert "with 1 node, Pods of 1 job that had started are left without a node" in answer

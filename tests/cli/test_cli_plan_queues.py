@@ -35,7 +35,7 @@ def _load(folder):
     (folder / "even.yaml").write_text(EVEN)
 
 
-def test_each_run_has_its_groups_for_any_number_of_workers(ganger):
+def test_plan_by_queue_gives_per_queue_waits_for_any_worker_count(ganger):
     words = (*PLAN, "--queues", "none", "--by", "queue", "-o", "json", "--workers")
     plan = json.loads(ganger.out(*words, "1"))
     assert json.loads(ganger.out(*words, "2")) == plan
@@ -52,12 +52,12 @@ def test_each_run_has_its_groups_for_any_number_of_workers(ganger):
     assert list(plan["runs"][0]["groups"][0]) == ["name", "jobs", "waitSeconds"]
 
 
-def test_the_summary_says_who_gains(ganger):
+def test_plan_summary_names_the_queues_that_gain_or_lose(ganger):
     lines = ganger.out(*PLAN, "--queues", "none").splitlines()
     assert "  With no queues, vision (30m to 0s) gains; no queue loses." in lines
 
 
-def test_a_goal_must_hold_for_each_group(ganger):
+def test_goal_with_by_queue_must_be_met_by_each_queue(ganger):
     assert ganger(*PLAN, "--goal", "mean=25m").code == 0
     missed = ganger(*PLAN, "--goal", "mean=25m", "--by", "queue")
     assert missed.code == 1
@@ -76,13 +76,13 @@ def test_a_goal_must_hold_for_each_group(ganger):
         ("vision", "vison", 1, "ClusterQueue vision does not exist"),
     ],
 )
-def test_a_bad_file_is_refused_with_its_line(ganger, folder, old, new, line, error):
+def test_invalid_queues_file_is_rejected_with_its_line_number(ganger, folder, old, new, line, error):
     (folder / "even.yaml").write_text(EVEN.replace(old, new, 1))
     said = ganger.error(*PLAN)
     assert f"even.yaml, line {line}: " in said
     assert error in said
 
 
-def test_queues_are_refused_for_a_load_without_any(ganger, folder):
+def test_queues_file_is_rejected_if_no_job_names_a_queue(ganger, folder):
     (folder / "jobs.csv").write_text("job,submit_s,duration_s,gpu\na,0,60,8\n")
     assert "even.yaml would change nothing" in ganger.error(*PLAN)

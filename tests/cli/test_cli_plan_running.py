@@ -24,7 +24,7 @@ def job(name, start, **status):
 
 
 @pytest.mark.processes
-def test_the_jobs_that_the_cluster_still_has_are_run_again(ganger, folder):
+def test_plan_simulates_the_jobs_still_present_in_a_running_cluster(ganger, folder):
     with ChangingApiServer().running() as server:
         server.kinds = [NAMESPACE, NODE, POD, JOB]
         server.put(NODE, {"metadata": {"name": "n"}, "status": {"allocatable": GPUS | {"pods": "9"}}})

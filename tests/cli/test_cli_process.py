@@ -40,8 +40,8 @@ def call(*words: str, stdin: str = "", forked: bool = True, **more: str) -> subp
     )
 
 
-def on_a_terminal(*words: str, **more: str) -> str:
-    """What a terminal gets on standard output and error."""
+def terminal_output(*words: str, **more: str) -> str:
+    """Run a command on a terminal, and return its standard output and error."""
     primary, secondary = pty.openpty()
     process = Forked([*MAIN, *words], stdout=secondary, stderr=secondary, env=environment(**more))
     os.close(secondary)
@@ -56,7 +56,7 @@ def on_a_terminal(*words: str, **more: str) -> str:
     return shown.decode()
 
 
-def written(*manifests: Manifest) -> str:
+def as_yaml(*manifests: Manifest) -> str:
     return yaml.safe_dump_all(manifests)
 
 
@@ -78,7 +78,9 @@ def written(*manifests: Manifest) -> str:
         pytest.param([], 2, "", "Usage: ganger", id="nothing asked"),
     ],
 )
-def test_exit_codes_and_streams(book: MemoryCluster, words: list[str], code: int, out: str, err: str) -> None:
+def test_process_exits_0_1_or_2_and_prints_errors_only_to_stderr(
+    book: MemoryCluster, words: list[str], code: int, out: str, err: str
+) -> None:
     done = call(*words, forked=False)
 
     assert done.returncode == code
@@ -88,7 +90,7 @@ def test_exit_codes_and_streams(book: MemoryCluster, words: list[str], code: int
     assert bool(done.stderr) is bool(err)
 
 
-def test_a_locale_without_the_letters_is_no_failure(book: MemoryCluster) -> None:
+def test_non_ascii_json_output_works_with_an_ascii_encoding(book: MemoryCluster) -> None:
     book.apply(node("n9") | {"metadata": {"name": "n9", "annotations": {"note": "größe 🙂"}}})
     shown = call("get", "node", "n9", "-o", "json", forked=False, PYTHONIOENCODING="ascii")
 
@@ -96,19 +98,19 @@ def test_a_locale_without_the_letters_is_no_failure(book: MemoryCluster) -> None
     assert json.loads(shown.stdout)["metadata"]["annotations"]["note"] == "größe 🙂"
 
 
-def test_the_settings_can_come_from_the_environment(book: MemoryCluster, folder: Path) -> None:
+def test_store_and_cluster_can_be_set_by_environment_variables(book: MemoryCluster, folder: Path) -> None:
     (folder / "elsewhere").mkdir()
     where = str(folder / "elsewhere" / "my.db")
-    done = call("apply", "-f", "-", stdin=written(node("n9")), GANGER_STORE=where, GANGER_CLUSTER="east")
+    done = call("apply", "-f", "-", stdin=as_yaml(node("n9")), GANGER_STORE=where, GANGER_CLUSTER="east")
 
     assert (done.returncode, done.stdout) == (0, "node/n9 created\n")
     assert call("--store", where, "--cluster", "east", "get", "no", "-o", "name").stdout == "node/n9\n"
 
 
-def test_the_same_by_url(folder: Path) -> None:
+def test_sqlite_url_and_file_path_open_the_same_store(folder: Path) -> None:
     url = f"sqlite:///{folder / 'by-url.db'}"
 
-    assert call("--store", url, "apply", "-f", "-", stdin=written(node("n1"))).returncode == 0
+    assert call("--store", url, "apply", "-f", "-", stdin=as_yaml(node("n1"))).returncode == 0
     assert call("--store", "by-url.db", "get", "no", "-o", "name").stdout == "node/n1\n"
 
 
@@ -122,7 +124,9 @@ def test_the_same_by_url(folder: Path) -> None:
         pytest.param("2>&-", "get pod x", 2, id="errors"),
     ],
 )
-def test_a_closed_stream_is_no_failure(book: MemoryCluster, closing: str, words: str, code: int) -> None:
+def test_closed_stdin_stdout_or_stderr_does_not_crash_a_command(
+    book: MemoryCluster, closing: str, words: str, code: int
+) -> None:
     """As a service manager may start a command."""
     script = f'exec "$@" {words} {closing}'
     done = subprocess.run(
@@ -140,7 +144,7 @@ def test_a_closed_stream_is_no_failure(book: MemoryCluster, closing: str, words:
 
 @pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("words", [["log", "export"], ["history", "pg", "big"], ["get", "pods"]])
-def test_a_reader_that_goes_away_is_no_failure(book: MemoryCluster, words: list[str]) -> None:
+def test_broken_output_pipe_exits_141_without_an_error_message(book: MemoryCluster, words: list[str]) -> None:
     pipe = subprocess.Popen(
         [*PYTHON, *words], stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=environment()
     )
@@ -158,7 +162,9 @@ def test_a_reader_that_goes_away_is_no_failure(book: MemoryCluster, words: list[
     ("number", "code"),
     [pytest.param(signal.SIGINT, 130, id="Ctrl-C"), pytest.param(signal.SIGTERM, 0, id="SIGTERM")],
 )
-def test_run_ends_when_told(folder: Path, number: signal.Signals, code: int) -> None:
+def test_run_stops_on_sigint_or_sigterm_and_releases_its_lease(
+    folder: Path, number: signal.Signals, code: int
+) -> None:
     book = MemoryCluster(folder).apply(node("n1"), pod("a"))
     process = subprocess.Popen(
         [*PYTHON, "run"], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, env=environment()
@@ -174,7 +180,7 @@ def test_run_ends_when_told(folder: Path, number: signal.Signals, code: int) -> 
     assert call("run", "--until-settled").returncode == 0  # the lease was given back
 
 
-def test_run_ends_when_nobody_reads_what_it_prints(folder: Path) -> None:
+def test_run_exits_141_when_its_output_pipe_is_closed(folder: Path) -> None:
     book = MemoryCluster(folder).apply(node("n1"), pod("a"))
     process = subprocess.Popen(
         [*PYTHON, "run"], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, env=environment()
@@ -188,18 +194,18 @@ def test_run_ends_when_nobody_reads_what_it_prints(folder: Path) -> None:
     book.store.close()
 
 
-def test_colour_is_for_terminals(book: MemoryCluster, ganger: Ganger) -> None:
+def test_colour_is_used_only_on_terminals_and_respects_no_color(book: MemoryCluster, ganger: Ganger) -> None:
     plain = ganger.out("get", "pg", "--at", book.position)
     words = ("get", "pg", "--at", book.position)
 
     assert "\x1b[" not in plain
-    assert "\x1b[31mUnschedulable" in on_a_terminal(*words)
-    assert on_a_terminal(*words, NO_COLOR="1").replace("\r\n", "\n") == plain
-    assert on_a_terminal(*words, TERM="dumb").replace("\r\n", "\n") == plain
-    assert "\x1b[" not in on_a_terminal("why", "pg/big", NO_COLOR="1")
+    assert "\x1b[31mUnschedulable" in terminal_output(*words)
+    assert terminal_output(*words, NO_COLOR="1").replace("\r\n", "\n") == plain
+    assert terminal_output(*words, TERM="dumb").replace("\r\n", "\n") == plain
+    assert "\x1b[" not in terminal_output("why", "pg/big", NO_COLOR="1")
 
 
-def test_a_bug_is_one_line_and_not_a_no(folder: Path) -> None:
+def test_unexpected_exception_prints_one_line_and_exits_2(folder: Path) -> None:
     broken = (
         "import ganger.cli.commands.version as v; v.command.callback = lambda: {}['x'];"
         "from ganger.cli.main import main; main()"
@@ -217,7 +223,7 @@ def test_a_bug_is_one_line_and_not_a_no(folder: Path) -> None:
 
 
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])
-def test_completion(folder: Path, shell: str) -> None:
+def test_completion_prints_a_script_for_bash_zsh_and_fish(folder: Path, shell: str) -> None:
     assert "_GANGER_COMPLETE" in call("completion", shell).stdout
 
 
@@ -232,7 +238,9 @@ def test_completion(folder: Path, shell: str) -> None:
         pytest.param("ganger get -o ", "3", ["json", "yaml"], id="a choice"),
     ],
 )
-def test_what_is_completed(folder: Path, words: str, last: str, found: list[str]) -> None:
+def test_shell_completion_offers_commands_kinds_and_choices(
+    folder: Path, words: str, last: str, found: list[str]
+) -> None:
     done = call(COMP_WORDS=words, COMP_CWORD=last, _GANGER_COMPLETE="bash_complete")
 
     offered = [line.partition(",")[2] for line in done.stdout.splitlines()]
@@ -290,7 +298,9 @@ CLUSTERS = ROOT / "examples" / "clusters"
         pytest.param(["log", "head"], UNREAD | DECIDING | {"rich"}, id="log head"),
     ],
 )
-def test_little_is_loaded_for_little(book: MemoryCluster, words: list[str], spared: set[str]) -> None:
+def test_commands_do_not_import_modules_they_do_not_need(
+    book: MemoryCluster, words: list[str], spared: set[str]
+) -> None:
     assert not spared & modules_after(words)
 
 
@@ -301,13 +311,13 @@ def test_little_is_loaded_for_little(book: MemoryCluster, words: list[str], spar
         pytest.param(["why", "-A"], "kueue.json", id="why -A"),
     ],
 )
-def test_little_is_loaded_for_a_file(words: list[str], file: str) -> None:
+def test_why_on_a_json_dump_imports_no_sql_yaml_or_gpu_policy(words: list[str], file: str) -> None:
     loaded = modules_after([*words, "-f", str(CLUSTERS / file)])
 
     assert not (SQL | OTHER_FORMATS | {"ganger.domain.scheduling.gpu.policy"}) & loaded
 
 
-def test_no_sql_is_loaded_for_a_running_cluster(tmp_path: Path) -> None:
+def test_why_on_a_running_cluster_imports_no_sql_modules(tmp_path: Path) -> None:
     with small_cluster(ScriptedApiServer()).running() as server:
         loaded = modules_after(["why", "-A", "--kubeconfig", str(write_kubeconfig(tmp_path, server.url))])
 
@@ -337,14 +347,14 @@ def test_a_command_that_reads_starts_no_threads(book: MemoryCluster) -> None:
     assert printed.splitlines()[-1] == b"1"
 
 
-def test_serve_and_its_clients(folder: Path) -> None:
+def test_serve_schedules_a_pod_applied_by_a_client_and_stops_on_sigterm(folder: Path) -> None:
     server = subprocess.Popen(
         [*PYTHON, "serve", "--port", "0"], stderr=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
         env=environment(),
     )  # fmt: skip
     assert server.stderr is not None
     url = next(line.split()[-1] for line in server.stderr if "serving cluster" in line)
-    manifests = written(node("n1"), pod("a"))
+    manifests = as_yaml(node("n1"), pod("a"))
 
     assert (
         call("apply", "--server", url, "-f", "-", stdin=manifests).stdout

@@ -9,7 +9,12 @@ from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.profile import Profile
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.workloads.read_kinds.published_policy import LEASES, POLICY, policy_annotation
-from support.api_servers.scripted_api_server import ScriptedApiServer, made, small_cluster, write_kubeconfig
+from support.api_servers.scripted_api_server import (
+    ScriptedApiServer,
+    http_reply,
+    small_cluster,
+    write_kubeconfig,
+)
 from support.objects.build import node, pod
 from support.running.observed import refused
 
@@ -20,7 +25,7 @@ ABOUT_SMALL = {"kind": "Pod", "namespace": "default", "name": "small"}
 UNREAD = ("scheduling.notJudged", "not read from the Lease kube-system/ganger")
 
 
-def test_the_annotation_has_the_settings_and_no_names():
+def test_policy_annotation_has_settings_but_no_user_chosen_names():
     assert json.loads(GPU).items() >= {"policy": "gpu", "order": "fair", "holdFactor": 4}.items()
     assert "team" not in (GPU + OWN).lower()
 
@@ -36,13 +41,17 @@ def test_the_annotation_has_the_settings_and_no_names():
         pytest.param('{"policy": [', "", *UNREAD, id="broken"),
     ],
 )
-def test_why_does_not_guess_at_holds(ganger, tmp_path, annotation, said, code, text):
+def test_why_judges_node_holds_only_with_a_valid_policy_from_the_lease(
+    ganger, tmp_path, annotation, said, code, text
+):
     waiting = refused(pod("small", gpu=1, schedulerName="ganger"), f"{NO_ROOM} {said}".strip())
     metadata = {"name": "ganger", "namespace": "kube-system", "annotations": {POLICY: annotation}}
     with small_cluster(ScriptedApiServer()).running() as server:
         for path, item in (("nodes", node("n1", gpu=8)), ("pods", waiting)):
-            server.answer(f"/api/v1/{path}", made({"metadata": {}, "items": [item]}))
-        server.answer(f"{LEASES}/ganger", made({"metadata": metadata, "spec": {"holderIdentity": "one"}}))
+            server.answer(f"/api/v1/{path}", http_reply({"metadata": {}, "items": [item]}))
+        server.answer(
+            f"{LEASES}/ganger", http_reply({"metadata": metadata, "spec": {"holderIdentity": "one"}})
+        )
         server.forbid(*([] if annotation else ["ganger"]))
         live = ("--kubeconfig", str(write_kubeconfig(tmp_path, server.url)))
         (tmp_path / "dump.json").write_text(ganger("dump", *live).out)

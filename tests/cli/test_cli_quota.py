@@ -8,7 +8,7 @@ from support.commands.serving import serving
 EXAMPLE = Path(__file__).resolve().parents[2] / "examples" / "clusters" / "kueue-lent.json"
 
 
-def test_a_file_a_store_and_a_server_give_the_same_tree(ganger, folder):
+def test_quota_prints_the_same_tree_from_file_store_and_server(ganger, folder):
     printed = ganger("quota", "-f", str(EXAMPLE)).out
     assert "Job research/old" in printed
     assert ganger("log", "import", str(EXAMPLE)).code == 0
@@ -20,7 +20,7 @@ def test_a_file_a_store_and_a_server_give_the_same_tree(ganger, folder):
     assert 'queue or cohort "team-c" not found' in ganger.error("quota", "team-c")
 
 
-def test_many_jobs_are_all_named_only_for_one_queue(ganger, folder):
+def test_quota_truncates_the_job_list_unless_one_queue_is_named(ganger, folder):
     listed = json.loads(EXAMPLE.read_text())
     waiting = next(each for each in listed["items"] if each["metadata"]["name"].startswith("job-train"))
     for number in range(7):

@@ -44,7 +44,7 @@ def many_snapshots(monkeypatch):
     monkeypatch.setattr("ganger.worker.folded_log.WAYPOINT_EVERY", 2)
 
 
-def fill(ganger, location):
+def fill_store(ganger, location):
     ganger.out("--store", location, "apply", "-f", "-", stdin=MANIFESTS)
     ganger("--store", location, "run", "--until-settled", "--virtual-time")
 
@@ -58,7 +58,7 @@ def answers(ganger, location, folder):
     return said | {"saved": (folder / "saved").read_bytes()}
 
 
-def make_older(location, revision):
+def downgrade_store(location, revision):
     config, engine = (
         Config(Path(__file__).parents[2] / "alembic.ini"),
         create_engine(parse_location(location)),
@@ -77,13 +77,13 @@ def contents(folder):
 @pytest.mark.sampled(every=6)
 @pytest.mark.parametrize("revision", ["0003", "0009"])
 @pytest.mark.parametrize("modes", [(0o644, 0o755), (0o444, 0o755), (0o444, 0o555)], ids=str)
-def test_a_file_is_read_as_it_is(revision, modes, ganger, folder):
+def test_old_or_read_only_sqlite_store_is_read_without_being_changed(revision, modes, ganger, folder):
     kept = folder / "kept 100%?"
     kept.mkdir()
     location = str(kept / "a.db")
-    fill(ganger, location)
+    fill_store(ganger, location)
     expected = answers(ganger, location, folder)
-    make_older(location, revision)
+    downgrade_store(location, revision)
     before = contents(kept)
     Path(location).chmod(modes[0])
     kept.chmod(modes[1])
@@ -97,11 +97,9 @@ def test_a_file_is_read_as_it_is(revision, modes, ganger, folder):
     ("revision", "mode", "is_changed"),
     [(REVISION, 0o644, True), (REVISION, 0o444, False), ("0009", 0o644, False)],
 )
-def test_report_keeps_its_cache_only_in_a_current_file_that_may_be_written(
-    revision, mode, is_changed, ganger
-):
-    fill(ganger, "ganger.db")
-    make_older("ganger.db", revision)
+def test_report_writes_its_cache_only_to_a_writable_up_to_date_store(revision, mode, is_changed, ganger):
+    fill_store(ganger, "ganger.db")
+    downgrade_store("ganger.db", revision)
     before = contents(Path.cwd())
     Path("ganger.db").chmod(mode)
 
@@ -110,10 +108,10 @@ def test_report_keeps_its_cache_only_in_a_current_file_that_may_be_written(
 
 
 @pytest.mark.slow
-def test_a_server_is_read_and_backed_up_before_its_upgrade(postgres_url, ganger, folder):
-    fill(ganger, postgres_url)
+def test_old_schema_database_is_read_and_backed_up_without_an_upgrade(postgres_url, ganger, folder):
+    fill_store(ganger, postgres_url)
     expected = answers(ganger, postgres_url, folder)
-    make_older(postgres_url, "0003")
+    downgrade_store(postgres_url, "0003")
 
     standby = f"{postgres_url}&options=-c%20default_transaction_read_only%3Don"
     assert answers(ganger, standby, folder) == expected
@@ -121,9 +119,9 @@ def test_a_server_is_read_and_backed_up_before_its_upgrade(postgres_url, ganger,
     assert "run `ganger db upgrade`" in ganger.error("--store", postgres_url, "delete", "pod", "a")
 
 
-def test_outdated_snapshots_are_one_line_until_the_upgrade(ganger):
-    fill(ganger, "ganger.db")
-    make_older("ganger.db", "0003")
+def test_outdated_snapshots_cause_one_warning_until_db_upgrade(ganger):
+    fill_store(ganger, "ganger.db")
+    downgrade_store("ganger.db", "0003")
 
     (line,) = ganger("get", "pods", "--at", "4").err.splitlines()
     assert "`ganger db upgrade` replaces them" in line
@@ -138,16 +136,16 @@ def newest_snapshot(path):
 
 
 @pytest.mark.parametrize(("out", "back"), [("log export", "log import"), ("db backup", "db restore")])
-def test_a_copied_log_gets_snapshots(out, back, ganger):
-    fill(ganger, "ganger.db")
+def test_log_import_and_db_restore_create_snapshots(out, back, ganger):
+    fill_store(ganger, "ganger.db")
     ganger(*out.split(), "file")
     ganger.out("--store", "new.db", *back.split(), "file")
     assert newest_snapshot("new.db") == 8
 
 
-def test_a_command_that_writes_says_that_it_upgraded(ganger, caplog):
-    fill(ganger, "ganger.db")
-    make_older("ganger.db", "0003")
+def test_writing_command_upgrades_an_old_store_and_logs_it(ganger, caplog):
+    fill_store(ganger, "ganger.db")
+    downgrade_store("ganger.db", "0003")
     assert caplog.messages == []
 
     assert ganger("delete", "pod", "b").code == 0
@@ -158,14 +156,14 @@ def test_a_command_that_writes_says_that_it_upgraded(ganger, caplog):
 def test_a_read_only_copy_with_its_wal_file_has_all_events(ganger, folder):
     ganger.out("db", "upgrade")
     with closing(open_store("ganger.db", create=False)):  # keeps the events in the -wal file
-        fill(ganger, "ganger.db")
+        fill_store(ganger, "ganger.db")
         (folder / "copy").mkdir()
         for name in ("ganger.db", "ganger.db-wal"):
             Path(shutil.copy(name, "copy")).chmod(0o444)
     assert ganger.out("--store", "copy/ganger.db", "log", "verify") == ganger.out("log", "verify")
 
 
-def test_a_file_that_is_read_without_locks_must_not_change(sqlite_path):
+def test_read_only_store_rejects_writes_and_detects_concurrent_changes(sqlite_path):
     sqlite_path.chmod(0o444)
     with closing(open_store(str(sqlite_path), create=False, read_only=True)) as store:
         with pytest.raises(StoreReadOnly), store.writing():

@@ -19,8 +19,8 @@ from support.api_servers.scripted_api_server import write_kubeconfig
 from support.commands.cli_world import Ganger
 from support.commands.record_process import RecordProcess
 from support.objects.build import group, node, pod
-from support.stores.growing import wait_for
 from support.stores.postgres import Postgres
+from support.stores.waiting import wait_for
 
 
 @pytest.fixture
@@ -38,7 +38,9 @@ def recorder(server: ChangingApiServer, folder: Path) -> Iterator[RecordProcess]
         yield recorder
 
 
-def test_from_nothing_to_why(recorder: RecordProcess, ganger: Ganger) -> None:
+def test_why_answers_from_a_recording_and_warns_once_the_recorder_stops(
+    recorder: RecordProcess, ganger: Ganger
+) -> None:
     recorder.start("--keep", "all")
     recorder.wait_for_note("4 kinds, 4 objects, ")
     wait_for(lambda: "out of date" not in ganger("why", "podgroup/llama").out)
@@ -53,7 +55,9 @@ def test_from_nothing_to_why(recorder: RecordProcess, ganger: Ganger) -> None:
     assert "the recorder did not run" in ganger.error("why", "bert", "--at", rfc3339_micro(wall_us()))
 
 
-def test_it_serves_while_it_records(recorder: RecordProcess, server: ChangingApiServer) -> None:
+def test_record_with_serve_exposes_newly_recorded_pods_over_http(
+    recorder: RecordProcess, server: ChangingApiServer
+) -> None:
     recorder.start("--serve", "--port", "0")
     recorder.wait_for_note("Started server")
     (url,) = re.findall(r"serving .* at (\S+)", recorder.notes())
@@ -83,7 +87,7 @@ def test_it_outlasts_a_crash_of_postgresql(server: ChangingApiServer, folder: Pa
 
 @pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("options", ["", "--serve --port 0"])
-def test_a_replaced_cluster_ends_it_with_one_line(
+def test_record_exits_2_when_the_cluster_is_replaced(
     recorder: RecordProcess, server: ChangingApiServer, options: str
 ) -> None:
     recorder.start(*options.split())
@@ -109,12 +113,14 @@ def test_a_replaced_cluster_ends_it_with_one_line(
         ("--kubeconfig none", "none"),
     ],
 )
-def test_wrong_use_creates_no_store(ganger: Ganger, folder: Path, options: str, expected: str) -> None:
+def test_record_rejects_bad_options_without_creating_a_store(
+    ganger: Ganger, folder: Path, options: str, expected: str
+) -> None:
     assert expected in ganger.error("record", *options.split())
     assert list(folder.iterdir()) == []
 
 
-def test_a_quiet_cluster_does_not_count_as_a_recorder_that_hangs(recorder: RecordProcess) -> None:
+def test_recorder_lag_metric_is_low_on_an_idle_cluster(recorder: RecordProcess) -> None:
     recorder.start("--metrics-port", "0")
     recorder.wait_for_note("4 kinds, 4 objects, ")  # not before two seconds have passed
     (url,) = re.findall(r"metrics at (http://127.0.0.1:\S+)", recorder.notes())
@@ -124,7 +130,7 @@ def test_a_quiet_cluster_does_not_count_as_a_recorder_that_hangs(recorder: Recor
 
 
 @pytest.mark.parametrize(("flags", "namespace"), [((), ""), (("--metrics-namespaces",), "default")])
-def test_the_port_counts_the_jobs_that_wait(recorder: RecordProcess, flags, namespace) -> None:
+def test_metrics_port_exports_the_number_of_unstarted_jobs(recorder: RecordProcess, flags, namespace) -> None:
     recorder.start("--metrics-port", "0", *flags)
     recorder.wait_for_note("metrics at ")
     (url,) = re.findall(r"metrics at (http://127.0.0.1:\S+)", recorder.notes())
@@ -134,13 +140,13 @@ def test_the_port_counts_the_jobs_that_wait(recorder: RecordProcess, flags, name
         wait_for(lambda: re.search(series, client.get(url).text))
 
 
-def test_an_address_for_metrics_needs_a_port(ganger: Ganger) -> None:
+def test_metrics_host_and_namespaces_flags_require_metrics_port(ganger: Ganger) -> None:
     assert "--metrics-namespaces needs --metrics-port" in ganger.error("record", "--metrics-namespaces")
     assert "--metrics-host needs --metrics-port" in ganger.error("record", "--metrics-host", "::")
 
 
 @pytest.mark.parametrize("has_pods", [True, False], ids=["with a Pod", "without Pods"])
-def test_why_names_the_rule_that_an_earlier_role_lacks(
+def test_why_names_the_missing_clusterrole_rule_for_deployments(
     server: ChangingApiServer, recorder: RecordProcess, ganger: Ganger, folder: Path, has_pods: bool
 ) -> None:
     apps = [READER_OF[name].declared.kind for name in ("Deployment.apps", "ReplicaSet.apps")]

@@ -29,14 +29,16 @@ from support.running.observed import RECORDINGS
         ),
     ],
 )
-def test_recorded_clusters(ganger: Ganger, recording: str, words: list[str], texts: list[str]) -> None:
+def test_why_explains_coscheduling_kueue_and_gke_recordings(
+    ganger: Ganger, recording: str, words: list[str], texts: list[str]
+) -> None:
     (path,) = (RECORDINGS / "clusters").glob(f"{recording}.jsonl*")
     told = ganger(*words, "-f", str(path)).out
     for text in texts:
         assert text in told
 
 
-def test_a_note_about_a_log_says_when_it_ends(ganger: Ganger) -> None:
+def test_why_at_an_earlier_time_notes_when_the_log_ends(ganger: Ganger) -> None:
     """An answer can be about an earlier time, when less was there."""
     path = RECORDINGS / "clusters" / "foreign" / "volcano" / "gang-lacks-gpus.jsonl"
     told = ganger("why", "train", "--at", "2026-12-17T07:19:14Z", "-f", str(path))
@@ -44,7 +46,7 @@ def test_a_note_about_a_log_says_when_it_ends(ganger: Ganger) -> None:
     assert "3 wanted, 0 created" in told.out
 
 
-def test_the_free_amounts_of_a_rack_are_not_those_of_the_cluster(ganger: Ganger) -> None:
+def test_why_labels_free_amounts_of_a_rack_by_rack_not_cluster(ganger: Ganger) -> None:
     path = RECORDINGS / "topology-no-rack-fits.jsonl"
     told = ganger("why", "ring", "--level", "2", "--at", "2026-11-30T04:13:46Z", "-f", str(path)).out
     assert "ring-2 does not fit on any node in rack rack-1" in told

@@ -30,13 +30,17 @@ def recorded(folder: Path) -> Iterator[EventLog]:
 
 
 @pytest.mark.parametrize("line", ["run", "apply -f node.json", "delete pod p", "config set -f config.json"])
-def test_commands_refuse_to_change_it(ganger: Ganger, recorded: EventLog, line: str) -> None:
+def test_writing_commands_refuse_to_change_a_recorded_log(
+    ganger: Ganger, recorded: EventLog, line: str
+) -> None:
     before = recorded.head()
     assert "'default' is a record of a cluster that another scheduler runs" in ganger.error(*line.split())
     assert recorded.head() == before
 
 
-def test_a_fork_takes_changes_but_no_recorder(ganger: Ganger, recorded: EventLog) -> None:
+def test_fork_of_a_recorded_log_accepts_changes_but_rejects_a_recorder(
+    ganger: Ganger, recorded: EventLog
+) -> None:
     before, fork = recorded.head(), EventLog(recorded.store, "fork")
     assert "1 of 1 jobs affected" in ganger("whatif", "-f", "node.json", "--save", "fork").out
     assert cluster_of(fork).state.pods["default/p"].node == "n"
@@ -46,14 +50,14 @@ def test_a_fork_takes_changes_but_no_recorder(ganger: Ganger, recorded: EventLog
         writer_of(fork)
 
 
-def test_it_can_be_replayed_exported_and_imported(ganger: Ganger, recorded: EventLog) -> None:
+def test_recorded_log_can_be_replayed_exported_and_imported(ganger: Ganger, recorded: EventLog) -> None:
     for line in ("replay", "log export out.jsonl", "replay out.jsonl", "--cluster copy log import out.jsonl"):
         assert ganger(*line.split()).code == 0, line
     assert EventLog(recorded.store, "copy").head() == recorded.head()
     assert "is a record" in ganger.error("--cluster", "copy", "delete", "pod", "p")
 
 
-def test_history_tells_a_binding_once(ganger: Ganger, recorded: EventLog) -> None:
+def test_history_shows_a_pod_binding_only_once(ganger: Ganger, recorded: EventLog) -> None:
     writer, placed = writer_of(recorded), bound(listed_pod("default/p"), "n")
     for version, more in (("8", {}), ("9", {"labels": {"a": "b"}})):
         metadata = placed["metadata"] | {"resourceVersion": version} | more

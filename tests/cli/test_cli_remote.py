@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 import yaml
 
-from support.commands.cli_world import Ganger, MemoryCluster, write_book
+from support.commands.cli_world import Ganger, MemoryCluster, sample_cluster
 from support.objects.build import group, node, pod
 from support.objects.claim_kinds import example
 from support.running.threaded_server import listening, serving
@@ -25,7 +25,7 @@ def server(book: MemoryCluster) -> Iterator[str]:
 def library(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Path, str, str]]:
     """A folder with a store that is only read, its newest position, and the URL of a server on it."""
     place = tmp_path_factory.mktemp("library")
-    book = write_book(place)
+    book = sample_cluster(place)
     with serving(book, "library") as url:
         yield place, book.position, url
     book.store.close()
@@ -70,7 +70,9 @@ def reader(library: tuple[Path, str, str]) -> str:
         pytest.param(["why", "pod/trainer-0", "--level", "2"], id="why a Pod is where it is"),
     ],
 )
-def test_a_server_says_the_same(position: str, reader: str, ganger: Ganger, words: list[str]) -> None:
+def test_reading_commands_print_the_same_from_server_and_store(
+    position: str, reader: str, ganger: Ganger, words: list[str]
+) -> None:
     here = ganger(*words, "--at", position)
 
     assert ganger(*words, "--at", position, "--server", reader) == here
@@ -88,7 +90,9 @@ def test_a_server_says_the_same(position: str, reader: str, ganger: Ganger, word
         ["-o", "json"],
     ],
 )
-def test_history_from_a_server(position: str, reader: str, ganger: Ganger, options: list[str]) -> None:
+def test_history_prints_the_same_from_server_and_store(
+    position: str, reader: str, ganger: Ganger, options: list[str]
+) -> None:
     words = ["history", "pg", "big", *options]
 
     assert ganger(*words, "--server", reader) == ganger(*words)
@@ -103,20 +107,22 @@ def test_why_finds_a_waiting_job_by_its_name_alone(position: str, reader: str, g
     assert "a name needs its kind, as in job/big" in ganger.error("history", "big", "--server", reader)
 
 
-def test_diff_from_a_server(position: str, reader: str, ganger: Ganger) -> None:
+def test_diff_prints_the_same_from_server_and_store(position: str, reader: str, ganger: Ganger) -> None:
     words = ["diff", "--from", "5", "--to", position]
 
     assert ganger(*words, "--server", reader) == ganger(*words)
 
 
 @pytest.mark.parametrize("about", [[], ["pg/big"], ["pod", "held"]])
-def test_timeline_from_a_server(position: str, reader: str, ganger: Ganger, about: list[str]) -> None:
+def test_timeline_prints_the_same_from_server_and_store(
+    position: str, reader: str, ganger: Ganger, about: list[str]
+) -> None:
     words = ["timeline", *about, "--from", "1", "--to", position]
 
     assert ganger(*words, "--server", reader) == ganger(*words)
 
 
-def test_long_histories_come_page_by_page(
+def test_history_from_a_server_is_complete_across_pages(
     position: str, reader: str, ganger: Ganger, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("ganger.cli.source.client.HISTORY_PAGE_SIZE", 2)
@@ -124,13 +130,15 @@ def test_long_histories_come_page_by_page(
     assert ganger.out("history", "pg", "big", "--server", reader) == ganger.out("history", "pg", "big")
 
 
-def test_apply_keeps_the_volume_of_a_claim(server: str, ganger: Ganger) -> None:
+def test_reapplying_a_pvc_preserves_its_volume_name(server: str, ganger: Ganger) -> None:
     for changes, word in (({"spec.volumeName": "v"}, "created"), ({}, "unchanged")):
         claim = yaml.safe_dump(example("PersistentVolumeClaim", changes))
         assert ganger("apply", "--server", server, "-f", "-", stdin=claim).out.split()[1:] == [word]
 
 
-def test_apply_to_a_server(book: MemoryCluster, server: str, ganger: Ganger) -> None:
+def test_apply_to_a_server_reports_each_change_and_honours_dry_run(
+    book: MemoryCluster, server: str, ganger: Ganger
+) -> None:
     strange = pod("new")
     strange["spec"]["colour"] = "red"
     manifests = yaml.safe_dump_all([node("n3"), node("n1", gpu=4), group("trainer", 2), strange])
@@ -154,7 +162,9 @@ def test_apply_to_a_server(book: MemoryCluster, server: str, ganger: Ganger) -> 
     assert "node/n4" not in ganger.out("get", "no", "-o", "name", "--server", server)
 
 
-def test_delete_on_a_server(book: MemoryCluster, server: str, ganger: Ganger) -> None:
+def test_delete_on_a_server_honours_dry_run_and_ignore_not_found(
+    book: MemoryCluster, server: str, ganger: Ganger
+) -> None:
     words = ["delete", "pg/trainer", "pod/held", "no/n2", "--server", server]
 
     assert ganger(*words) == (
@@ -202,7 +212,9 @@ def test_delete_on_a_server(book: MemoryCluster, server: str, ganger: Ganger) ->
         ),
     ],
 )
-def test_what_a_server_refuses(reader: str, ganger: Ganger, words: list[str], error: str) -> None:
+def test_server_errors_are_printed_in_kubectl_style(
+    reader: str, ganger: Ganger, words: list[str], error: str
+) -> None:
     refused = yaml.safe_dump(group("g", -1))
 
     assert ganger.error(*words, "--server", reader, stdin=refused).startswith(error)
@@ -221,16 +233,16 @@ def test_what_a_server_refuses(reader: str, ganger: Ganger, words: list[str], er
         }.items()
     ],
 )
-def test_what_is_no_server(ganger: Ganger, url: str, error: str) -> None:
+def test_server_option_rejects_invalid_urls(ganger: Ganger, url: str, error: str) -> None:
     assert ganger.error("get", "pods", "--server", url).startswith(error)
 
 
-def test_nobody_is_there(ganger: Ganger) -> None:
+def test_unreachable_server_gives_a_cannot_be_reached_error(ganger: Ganger) -> None:
     error = "error: the server http://127.0.0.1:1 cannot be reached"
     assert ganger.error("get", "pods", "--server", "http://127.0.0.1:1").startswith(error)
 
 
-def test_a_kept_fork_is_asked_about_where_it_is(server: str, ganger: Ganger) -> None:
+def test_whatif_save_on_a_server_suggests_commands_with_that_server(server: str, ganger: Ganger) -> None:
     kept = ganger("whatif", "--save", "fork", "--server", server)
     words = kept.err.removeprefix("Saved as cluster fork: ganger ").split()
 
@@ -238,7 +250,9 @@ def test_a_kept_fork_is_asked_about_where_it_is(server: str, ganger: Ganger) -> 
     assert ganger("--cluster", "fork", "queue", "--server", server).code == 0
 
 
-def test_another_cluster_of_a_server(book: MemoryCluster, server: str, ganger: Ganger) -> None:
+def test_apply_to_a_server_writes_only_to_the_named_cluster(
+    book: MemoryCluster, server: str, ganger: Ganger
+) -> None:
     manifest = yaml.safe_dump(node("n7"))
 
     assert ganger.out("--cluster", "east", "apply", "--server", server, "-f", "-", stdin=manifest)
@@ -246,7 +260,9 @@ def test_another_cluster_of_a_server(book: MemoryCluster, server: str, ganger: G
     assert "node/n7" not in ganger.out("get", "no", "-o", "name")
 
 
-def test_config_on_a_server(book: MemoryCluster, server: str, ganger: Ganger) -> None:
+def test_config_can_be_shown_set_and_validated_through_a_server(
+    book: MemoryCluster, server: str, ganger: Ganger
+) -> None:
     before = ganger.out("config", "show")
     assert ganger.out("config", "show", "--server", server) == before
     document = yaml.safe_load(before) | {"podMaxBackoffSeconds": 60, "parallelism": 4}
@@ -268,7 +284,7 @@ def test_config_on_a_server(book: MemoryCluster, server: str, ganger: Ganger) ->
     )
 
 
-def test_the_first_configuration_of_a_cluster_on_a_server(server: str, ganger: Ganger) -> None:
+def test_config_set_works_for_a_new_cluster_on_a_server(server: str, ganger: Ganger) -> None:
     document = ganger.out("config", "show")
     words = ["--cluster", "new", "config", "set", "--server", server, "-f", "-"]
     assert ganger.out(*words, stdin=document) == "kubeschedulerconfiguration configured\n"
@@ -292,7 +308,9 @@ def test_the_first_configuration_of_a_cluster_on_a_server(server: str, ganger: G
     ],
     ids=" ".join,
 )
-def test_a_server_that_is_no_ganger(ganger: Ganger, words: list[str], answer: bytes) -> None:
+def test_commands_report_an_unknown_answer_from_a_non_ganger_server(
+    ganger: Ganger, words: list[str], answer: bytes
+) -> None:
     async def stranger(scope: Any, receive: Any, send: Any) -> None:
         length = str(len(answer)).encode()
         await send({"type": "http.response.start", "status": 200, "headers": [(b"content-length", length)]})
@@ -313,7 +331,7 @@ def test_a_server_that_is_no_ganger(ganger: Ganger, words: list[str], answer: by
         pytest.param(1, b"", "come again", id="without saying for how long"),
     ],
 )
-def test_a_server_with_too_much_to_do_is_asked_again(
+def test_client_retries_a_429_only_briefly_and_with_retry_after(
     ganger: Ganger, busy: int, wait: bytes, told: str
 ) -> None:
     asked = []
@@ -337,7 +355,9 @@ def test_a_server_with_too_much_to_do_is_asked_again(
 
 @pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("name", ["k135-lacks-gpus", "k136-disruption-mode", "k138-composite"])
-def test_groups_of_other_versions_are_applied_to_a_server(server: str, ganger: Ganger, name: str) -> None:
+def test_podgroups_of_other_kubernetes_versions_apply_to_a_server(
+    server: str, ganger: Ganger, name: str
+) -> None:
     file = Path(__file__).parent / "versions" / f"{name}.json"
     ganger("apply", "--server", server, "-f", str(file))
     assert "train" in ganger("get", "podgroups", "--server", server).out
@@ -355,7 +375,7 @@ def test_groups_of_other_versions_are_applied_to_a_server(server: str, ganger: G
         "history podgroup/trainer --type PodBound --order newest --limit 1",
     ],
 )
-def test_the_story_and_the_list_of_jobs_are_the_same(ganger, server, words):
+def test_history_story_and_why_list_are_the_same_from_server_and_store(ganger, server, words):
     local = ganger(*words.split())
     remote = ganger(*words.split(), "--server", server)
     assert local.code < 2

@@ -22,7 +22,7 @@ from support.objects.build import pod
 from support.running.api_world import application
 from support.running.threaded_server import listening, serving
 from support.running.tokens import token_of, write_tokens
-from support.stores.growing import wait_for
+from support.stores.waiting import wait_for
 
 
 @contextmanager
@@ -37,7 +37,7 @@ def files_in(folder: Path) -> set[str]:
 
 @pytest.mark.parametrize("is_pruned", [False, True])
 @pytest.mark.parametrize("window", ["", "--since 12", "--until 12", "--from 7 --to 14", "--since 9000d"])
-def test_the_file_is_that_of_the_store(
+def test_export_from_a_server_equals_the_export_from_its_store(
     ganger: Ganger, book: MemoryCluster, window: str, is_pruned: bool
 ) -> None:
     if is_pruned:
@@ -54,7 +54,9 @@ def test_the_file_is_that_of_the_store(
 
 
 @pytest.mark.parametrize("window", ["", "--since 12", "--since 7 --until 14"])
-def test_a_redacted_file_is_that_of_the_store(ganger: Ganger, book: MemoryCluster, window: str) -> None:
+def test_redacted_export_from_a_server_equals_that_from_its_store(
+    ganger: Ganger, book: MemoryCluster, window: str
+) -> None:
     words = "log", "export", "--redact-key", "key.json", *window.split()
     with serving(book) as url:
         remote = ganger.out(*words, "--server", url)
@@ -64,7 +66,7 @@ def test_a_redacted_file_is_that_of_the_store(ganger: Ganger, book: MemoryCluste
 
 
 @pytest.mark.parametrize("more", [[], ["--redact"]])
-def test_an_age_counts_from_the_time_of_the_server(
+def test_since_age_is_relative_to_the_servers_clock(
     ganger: Ganger, book: MemoryCluster, more: list[str]
 ) -> None:
     before = int(book.position)
@@ -92,7 +94,7 @@ def test_only_a_reader_of_all_namespaces_gets_the_log(
 
 @pytest.mark.parametrize("more", [[], ["--redact"]])
 @pytest.mark.parametrize("fault", ["cut", "ended early", "changed"])
-def test_a_faulty_answer_leaves_the_earlier_file(
+def test_truncated_or_corrupt_download_leaves_the_existing_file_intact(
     ganger: Ganger, book: MemoryCluster, folder: Path, fault: str, more: list[str]
 ) -> None:
     log = ganger.out("log", "export").encode()
@@ -113,7 +115,7 @@ def test_a_faulty_answer_leaves_the_earlier_file(
 
 @pytest.mark.parametrize("more", [[], ["--redact"]])
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_a_signal_leaves_no_file(
+def test_export_interrupted_by_a_signal_leaves_no_partial_file(
     ganger: Ganger, book: MemoryCluster, folder: Path, number: int, more: list[str]
 ) -> None:
     log = ganger.out("log", "export").encode()
@@ -132,7 +134,9 @@ def test_a_signal_leaves_no_file(
     assert list(own.iterdir()) == []
 
 
-def test_an_older_server_is_named_as_such(ganger: Ganger, book: MemoryCluster, folder: Path) -> None:
+def test_server_without_the_export_route_is_reported_as_too_old(
+    ganger: Ganger, book: MemoryCluster, folder: Path
+) -> None:
     with application_of(book) as app:
 
         async def older(scope: Scope, receive: Receive, send: Send) -> None:

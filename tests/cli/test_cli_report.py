@@ -18,7 +18,7 @@ from support.paths import REPO
 LENT = str(REPO / "examples" / "clusters" / "kueue-lent.json")
 
 
-def test_a_file_says_that_deleted_jobs_are_missing(ganger):
+def test_report_from_a_dump_warns_that_deleted_jobs_are_missing(ganger):
     printed = ganger("report", "-f", LENT, "--by", "queue")
     assert [line.split()[:3] for line in printed.out.splitlines()[1:4]] == [
         ["team-b", "1", "0"],
@@ -62,7 +62,7 @@ def test_a_running_cluster_counts_all_namespaces_that_can_be_read(ganger, folder
     assert (whole["knowsFreeGpus"], part["knowsFreeGpus"]) == (True, False)
 
 
-def test_the_tables_of_an_older_release_are_not_upgraded(ganger, folder):
+def test_report_reads_an_old_store_without_upgrading_its_schema(ganger, folder):
     store = folder / "ganger.db"
     store.write_bytes(gzip.decompress((REPO / "tests/releases/4db36eea/ganger.db.gz").read_bytes()))
     assert json.loads(ganger("report", "-o", "json").out)["total"]["jobs"] > 0
@@ -70,7 +70,7 @@ def test_the_tables_of_an_older_release_are_not_upgraded(ganger, folder):
 
 
 @pytest.mark.parametrize("name", ["=1+1", "+1", "-1", "@SUM(A1)", "\t=1", "\r=1", '=",\n\x1b[2J'])
-def test_a_name_stays_text(name):
+def test_report_escapes_formulas_and_control_characters_in_names(name):
     report = build_report(Projection(0, 1, [JobRow("id", name, name, name, name, 1, 0)], []), by="job")
     (row,) = csv.DictReader(report_csv(report, "job").split("\n"))
     assert [row[each][0] for each in ("name", "namespace", "kind", "queue")] == ["'"] * 4

@@ -8,14 +8,14 @@ import pytest
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.store.engine import Store
 from ganger.store.log import EventLog
-from support.commands.cli_world import Ganger, write_book
+from support.commands.cli_world import Ganger, sample_cluster
 from support.objects.build import VIRTUAL_START_US
 from support.running.observed import RECORDINGS
 from support.stores.drafts import draft, drafts
 
 
-def test_the_event_at_the_moment_stays(ganger: Ganger) -> None:
-    write_book(Path.cwd()).store.close()
+def test_log_prune_removes_only_events_before_the_given_moment(ganger: Ganger) -> None:
+    sample_cluster(Path.cwd()).store.close()
     assert ganger.out("log", "prune", "--before", "36500d") == "removed 0 events\n"
     assert "would continue 5 " in ganger.out("log", "prune", "--before", "6", "--dry-run")
     assert ganger.out("log", "prune", "--before", "5") == "removed 0 events\n"
@@ -26,9 +26,9 @@ def test_the_event_at_the_moment_stays(ganger: Ganger) -> None:
 
 @pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("recording", [None, "preemption-takes-whole-gang", "gang-lacks-gpus"])
-def test_commands_answer_after_a_prune(ganger: Ganger, recording: str | None) -> None:
+def test_commands_give_the_same_exit_codes_after_log_prune(ganger: Ganger, recording: str | None) -> None:
     if recording is None:
-        write_book(Path.cwd()).store.close()
+        sample_cluster(Path.cwd()).store.close()
     else:
         ganger("log", "import", str(RECORDINGS / f"{recording}.jsonl"))
     names = [ganger.out("get", kind, "-o", "name").split()[-1] for kind in ("pods", "podgroups")]
@@ -44,13 +44,15 @@ def test_commands_answer_after_a_prune(ganger: Ganger, recording: str | None) ->
 
 
 @pytest.mark.parametrize("age", ["0d", "30", "-1d", "1y"])
-def test_a_retention_must_be_an_age(ganger: Ganger, age: str) -> None:
+def test_record_retain_rejects_values_that_are_not_valid_ages(ganger: Ganger, age: str) -> None:
     result = ganger("record", "--retain", age)
     assert result.code == 2
     assert f"{age!r} must be" in result.err
 
 
-def test_size_counts_each_cluster_and_type(ganger: Ganger, store: Store, location: str) -> None:
+def test_db_size_counts_rows_and_bytes_per_cluster_and_event_type(
+    ganger: Ganger, store: Store, location: str
+) -> None:
     log = EventLog(store, "a")
     log.append([*drafts(3), draft("p0", kind="PodBound")], at=1)
     EventLog(store, "b").append(drafts(1), at=1)

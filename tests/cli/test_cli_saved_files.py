@@ -26,7 +26,7 @@ FORBIDDEN = (
 LOG = "==== {} logs for container main of pod default/a ====\n"
 
 
-def listed(items):
+def as_list(items):
     return {"apiVersion": "v1", "items": items, "kind": "List", "metadata": {"resourceVersion": ""}}
 
 
@@ -61,8 +61,8 @@ def as_zip(files):
     return packed.getvalue()
 
 
-HALVES = listed(ITEMS[:5]), listed(ITEMS[5:])
-NO_NODES = listed([item for item in ITEMS if item["kind"] != "Node"])
+HALVES = as_list(ITEMS[:5]), as_list(ITEMS[5:])
+NO_NODES = as_list([item for item in ITEMS if item["kind"] != "Node"])
 NODES = {"apiVersion": "v1", "items": of_kind("Node"), "kind": "NodeList"}
 FORMS = {
     "appended JSON": "".join(map(as_json, HALVES)),
@@ -77,12 +77,12 @@ FORMS = {
     "jq -s": as_json(HALVES),
     "yq .items": yaml.safe_dump(ITEMS),
     "indented items": "kind: List\nitems:\n" + "".join(f"  - {json.dumps(item)}\n" for item in ITEMS),
-    "aliases of other items": yaml.safe_dump(listed([*ITEMS, ITEMS[0]])),
+    "aliases of other items": yaml.safe_dump(as_list([*ITEMS, ITEMS[0]])),
     "typed list in JSON": as_json(NODES) + as_json(NO_NODES),
     "typed list in YAML": yaml.safe_dump(NODES) + yaml.safe_dump(NO_NODES),
-    "lists without items": as_json(listed(None)) + CLEAN + yaml.safe_dump(listed(None)),
-    "messages around YAML": f"{WARNING}\n{yaml.safe_dump(listed(ITEMS))}No resources found\n",
-    "copied from a ticket": f"```yaml\n$ kubectl get all -o yaml\n{yaml.safe_dump(listed(ITEMS))}```\n",
+    "lists without items": as_json(as_list(None)) + CLEAN + yaml.safe_dump(as_list(None)),
+    "messages around YAML": f"{WARNING}\n{yaml.safe_dump(as_list(ITEMS))}No resources found\n",
+    "copied from a ticket": f"```yaml\n$ kubectl get all -o yaml\n{yaml.safe_dump(as_list(ITEMS))}```\n",
     "objects in a log": CLEAN + LOG.format("START") + as_json(node("n9")) + "{ cut" + LOG.format("END"),
 }
 
@@ -94,7 +94,7 @@ def clean(ganger):
 
 @pytest.mark.sampled(every=19)
 @pytest.mark.parametrize("text", FORMS.values(), ids=FORMS)
-def test_forms_of_one_file(ganger, folder, clean, text):
+def test_why_gives_the_same_answer_for_every_dump_format_and_encoding(ganger, folder, clean, text):
     (folder / "unix").write_text(text)
     (folder / "windows").write_text(text, encoding="utf-16", newline="\r\n")
     assert ANSWER in clean.out
@@ -105,7 +105,7 @@ def test_forms_of_one_file(ganger, folder, clean, text):
 
 @pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("name", ["by-kind", "support-bundle.tar.gz", "must-gather.zip"])
-def test_folders_and_bundles(ganger, folder, name):
+def test_why_reads_folders_support_bundles_and_must_gather_archives(ganger, folder, name):
     paths = [SAVED / name]
     if paths[0].is_file():
         shutil.unpack_archive(paths[0], folder / "unpacked")
@@ -118,7 +118,7 @@ def test_folders_and_bundles(ganger, folder, name):
 
 @pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("pack", [as_zip, as_tar, lambda files: gzip.compress(as_tar(files))])
-def test_a_bundle_has_much_else(ganger, folder, clean, pack):
+def test_unrelated_and_broken_files_in_a_bundle_do_not_change_the_answer(ganger, folder, clean, pack):
     files = {
         "b/cluster-resources/nodes.json": as_json(of_kind("Node")).encode(),
         "b/rest.json.gz": gzip.compress(as_json(NO_NODES).encode("utf-16")),
@@ -140,7 +140,7 @@ def test_a_bundle_has_much_else(ganger, folder, clean, pack):
 
 
 @pytest.mark.parametrize("versions", [("9", "10"), ("10", "9")])
-def test_of_two_copies_the_newer_counts(ganger, folder, versions):
+def test_duplicate_object_with_the_higher_resource_version_wins(ganger, folder, versions):
     for name, version in zip("ab", versions, strict=True):
         copy = pod("p", node=f"n{version}")
         copy["metadata"]["resourceVersion"] = version
@@ -149,7 +149,7 @@ def test_of_two_copies_the_newer_counts(ganger, folder, versions):
 
 
 @pytest.mark.parametrize("name", ["cluster-info-dump.txt", "cluster-info-dump"])
-def test_cluster_info_dump(ganger, name):
+def test_why_reads_cluster_info_dump_and_notes_it_lacks_podgroups(ganger, name):
     told = ganger("why", "pod/llm-0", "-f", str(SAVED / name))
     assert told.out.startswith("Pod default/llm-0 is Unschedulable")
     assert "read 6 Events, 3 Nodes, 3 Pods;" in told.err
@@ -167,46 +167,46 @@ def test_cluster_info_dump(ganger, name):
         ),
     ],
 )
-def test_messages_of_kubectl(ganger, folder, clean, text, note):
+def test_kubectl_warnings_and_errors_in_a_dump_become_stderr_notes(ganger, folder, clean, text, note):
     (folder / "f").write_text(text)
     told = ganger("why", "train", "-f", "f")
     assert told.out == clean.out
     assert note in told.err
 
 
-def test_an_empty_list_beside_others(ganger, clean):
+def test_empty_list_file_is_accepted_with_others_but_rejected_alone(ganger, clean):
     empty = str(SAVED / "no-budgets.yaml")
     assert ganger("why", "train", "-f", str(SAVED / "cluster.json"), "-f", empty) == clean
     assert "no-budgets.yaml has no Node, Pod or PodGroup: run" in ganger.error("why", "train", "-f", empty)
 
 
 @pytest.mark.parametrize(("options", "namespace"), [([], "default"), (["-n", "ml"], "ml")])
-def test_manifests_without_a_namespace(ganger, options, namespace):
+def test_manifests_without_a_namespace_get_the_given_or_default_one(ganger, options, namespace):
     told = ganger("why", "train", "-f", str(SAVED / "no-namespace.yaml"), *options)
     assert told.out.startswith(f"PodGroup {namespace}/train is Unschedulable")
     assert "2 of the 3 Pods it needs fit" in told.out
     assert "1970" not in told.out + told.err
 
 
-def test_the_limits_of_a_pod_that_no_api_server_has_stored_are_its_requests(ganger, folder):
+def test_requests_default_to_limits_in_a_handwritten_pod_manifest(ganger, folder):
     pods = [pod("old", gpu=8, node="n1"), pod("new", gpu=8)]
     for each in pods:
         del each["spec"]["containers"][0]["resources"]["requests"]
-    (folder / "pool.json").write_text(json.dumps(listed([node("n1", gpu=8), *pods])))
+    (folder / "pool.json").write_text(json.dumps(as_list([node("n1", gpu=8), *pods])))
     told = ganger("why", "new", "-f", "pool.json")
     assert "it requests 8 nvidia.com/gpu, the best node has 0 free" in told.out
 
 
 @pytest.mark.parametrize("odd", [b'"\xff"', b"[" * 700 + b"]" * 700, b"9" * 5000], ids=len)
-def test_a_pod_gets_its_namespace_whatever_stands_in_fields_that_are_not_read(ganger, folder, odd):
+def test_pod_gets_default_namespace_despite_garbage_in_unread_fields(ganger, folder, odd):
     lone = pod("p", gpu=8, hostname="ODD")
     del lone["metadata"]["namespace"]
-    text = json.dumps(listed([node("n1"), lone])).encode()
+    text = json.dumps(as_list([node("n1"), lone])).encode()
     (folder / "odd.json").write_bytes(text.replace(b'"ODD"', odd))
     assert ganger("why", "p", "-f", "odd.json").out.startswith("Pod default/p is Unschedulable")
 
 
-def test_every_command_reads_an_archive(ganger, folder):
+def test_diff_import_apply_and_delete_read_archives(ganger, folder):
     bundle = str(SAVED / "support-bundle.tar.gz")
     assert ganger("diff", "--from", bundle, "--to", str(SAVED / "must-gather.zip")).code == 0
     assert ganger("--cluster", "a", "log", "import", bundle).code == 0
@@ -216,7 +216,7 @@ def test_every_command_reads_an_archive(ganger, folder):
     assert ganger.out("delete", "-f", "m.zip") == 'node "n1" deleted\nnode "n2" deleted\n'
 
 
-def test_kinds_that_do_not_matter_are_skipped(ganger):
+def test_configmaps_and_services_in_manifests_are_skipped_with_a_note(ganger):
     chart, skipped = str(SAVED / "helm-pods.yaml"), "skipped: 1 ConfigMap, 1 Service\n"
     assert ganger("apply", "-f", chart) == (0, "pod/tune created\n", skipped)
     assert ganger("delete", "-f", chart) == (0, 'pod "tune" deleted\n', skipped)
@@ -235,14 +235,14 @@ def test_kinds_that_do_not_matter_are_skipped(ganger):
         ("v1", "Pods", {}),
     ],
 )
-def test_kinds_that_may_matter_are_refused(ganger, folder, api_version, kind, spec):
+def test_apply_rejects_unknown_kinds_that_may_affect_scheduling(ganger, folder, api_version, kind, spec):
     other = {"apiVersion": api_version, "kind": kind, "metadata": {"name": "a"}, "spec": spec}
     (folder / "f").write_text(as_json([node("n1"), other]))
     assert f'no matches for kind "{kind}"' in ganger.error("apply", "-f", "f")
 
 
 TAR = as_tar({"a.json": CLEAN.encode(), "b.json": b"{}"})
-WHOLE = yaml.safe_dump(listed(ITEMS))
+WHOLE = yaml.safe_dump(as_list(ITEMS))
 
 
 @pytest.mark.parametrize(
@@ -268,7 +268,7 @@ WHOLE = yaml.safe_dump(listed(ITEMS))
         ),
     ],
 )
-def test_a_refusal_names_the_cause(ganger, folder, content, told):
+def test_damaged_or_unsupported_file_is_rejected_with_the_cause(ganger, folder, content, told):
     (folder / "f").write_bytes(content)
     assert told in ganger.error("why", "train", "-f", "f")
 
@@ -287,7 +287,7 @@ def test_a_refusal_names_the_cause(ganger, folder, content, told):
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
-def test_each_limit(ganger, folder, monkeypatch, limit, content, told):
+def test_files_over_a_size_or_count_limit_are_rejected(ganger, folder, monkeypatch, limit, content, told):
     monkeypatch.setattr(f"ganger.sources.saved.{limit}", 2)
     (folder / "f").write_bytes(content)
     assert told in ganger.error("why", "train", "-f", "f")
@@ -295,7 +295,7 @@ def test_each_limit(ganger, folder, monkeypatch, limit, content, told):
 
 
 @pytest.mark.parametrize("name", ["job.yaml", "jobset.yaml"])
-def test_a_job_stands_for_its_pods(ganger, name):
+def test_apply_and_whatif_expand_a_job_or_jobset_into_pods(ganger, name):
     manifest = str(SAVED / name)
     assert ganger("apply", "-f", manifest).out == "pod/tune-0 created\npod/tune-1 created\n"
     assert ganger("apply", "-f", manifest).out == "pod/tune-0 unchanged\npod/tune-1 unchanged\n"

@@ -1,4 +1,4 @@
-"""The history and the page of a job tell what has gone wrong under the policy gpu."""
+"""The history and the page of a job show its setbacks under the policy gpu."""
 
 import pytest
 
@@ -11,24 +11,24 @@ from support.running.api_world import Api
 from support.running.staged_failures import StagedFailures
 
 
-def stuck(log):
+def stage_stuck_pod(log):
     return StagedFailures(log, 2).submit("red/train", 2).break_node("n1", Fault.DIES).run(330)
 
 
-def rejected(log):
+def stage_kubelet_rejection(log):
     return StagedFailures(log, 2).submit("blue/b").break_node("n1", Fault.REJECTS).submit("red/train").run(40)
 
 
-def denied(log):
+def stage_denied_binding(log):
     return StagedFailures(log, 2).break_node("n1", Fault.DENIED).submit("red/train", 2).run(20)
 
 
-def refilled(log):
+def stage_refilled_node(log):
     cluster = StagedFailures(log, 2).break_node("n0", Fault.REFILLED)
     return cluster.submit("red/train", 2, priority=10).run(140)
 
 
-def passed(log):
+def stage_paused_hold(log):
     cluster = StagedFailures(log, 2).submit("blue/b").submit("red/train", 2)
     cluster.world.commit([HoldPaused(entity="PodGroup/red/train", until=cluster.objects.now + 60 * SECOND)])
     return cluster
@@ -37,17 +37,17 @@ def passed(log):
 @pytest.mark.parametrize(
     ("stage", "words"),
     [
-        (stuck, "is stuck in Terminating on n1: the node is unreachable"),
+        (stage_stuck_pod, "is stuck in Terminating on n1: the node is unreachable"),
         (
-            rejected,
+            stage_kubelet_rejection,
             "was rejected by the kubelet of n1 (UnexpectedAdmissionError); its job now avoids that node",
         ),
-        (denied, "may not be bound to n1"),
-        (refilled, "its preemption is paused until 2026-01-01T00:0"),
-        (passed, "it reserves no nodes until 2026-01-01T00:01:00Z"),
+        (stage_denied_binding, "may not be bound to n1"),
+        (stage_refilled_node, "its preemption is paused until 2026-01-01T00:0"),
+        (stage_paused_hold, "it reserves no nodes until 2026-01-01T00:01:00Z"),
     ],
 )
-def test_the_history_and_the_page_of_the_job(ganger, folder, stage, words):
+def test_history_describes_each_setback_and_the_job_page_loads(ganger, folder, stage, words):
     store = open_new_store(folder / "ganger.db")
     try:
         stage(EventLog(store, "default"))

@@ -32,7 +32,7 @@ def trace(folder: Path) -> None:
         pytest.param(["--config", "own.yaml"], {"order": "oldest"}, ["first", "large", "small"], id="config"),
     ],
 )
-def test_the_choice_is_logged_decides_and_replays(
+def test_chosen_policy_is_logged_sets_the_job_order_and_replays(
     folder: Path, ganger: Ganger, words: list[str], logged: dict[str, str], order: list[str]
 ) -> None:
     (folder / "own.yaml").write_text(f"{HEAD}ganger: {{policy: gpu, order: oldest}}\n")
@@ -57,7 +57,9 @@ def test_the_choice_is_logged_decides_and_replays(
         pytest.param(["--policy", "gpu", "--config", "bad.yaml"], "not both", id="both"),
     ],
 )
-def test_a_bad_choice_leaves_no_store(folder: Path, ganger: Ganger, words: list[str], error: str) -> None:
+def test_invalid_policy_or_config_fails_without_creating_a_store(
+    folder: Path, ganger: Ganger, words: list[str], error: str
+) -> None:
     (folder / "bad.yaml").write_text(f"{HEAD}ganger: {{policy: gpu, holdAfter: -1h}}\n")
     result = ganger("simulate", "trace", *words)
 

@@ -77,7 +77,7 @@ def closed_port():
 
 
 @pytest.mark.parametrize("form", OF_LIBPQ)
-def test_a_location_means_what_it_means_to_libpq(form):
+def test_store_location_parses_to_the_same_parameters_as_in_libpq(form):
     location = form.format(P=SECRET, port=1)
     url = parse_location(location)
     _, arguments = create_engine(url).dialect.create_connect_args(url)
@@ -96,12 +96,12 @@ def test_a_password_is_in_no_output_and_no_file_name(form, closed_port, ganger, 
 
 
 @pytest.mark.parametrize("name", ["year=2026.db", "me@work.db", "12:30.db", "postgres.db"])
-def test_odd_names_of_files_stay_files(name, ganger, folder):
+def test_file_names_resembling_connection_strings_are_treated_as_files(name, ganger, folder):
     ganger.out("--store", name, "db", "upgrade")
     assert [each.name for each in folder.iterdir()] == [name]
 
 
-def test_a_running_server_is_named_without_the_password(postgres_url, ganger):
+def test_error_from_a_reachable_database_omits_the_password(postgres_url, ganger):
     location = make_conninfo(postgres_url.replace("+psycopg", ""), password=SECRET)
     error = ganger.error("--store", location, "get", "pods")
     assert "cluster 'default' does not exist in " in error
@@ -115,7 +115,7 @@ def pooled(postgres_url):
         yield location
 
 
-def test_nothing_stays_in_a_session_of_a_pooler(pooled):
+def test_store_leaves_no_session_state_behind_in_pgbouncer(pooled):
     settings = (
         "SELECT current_setting('lock_timeout'), current_setting('idle_in_transaction_session_timeout')"
     )

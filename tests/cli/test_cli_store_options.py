@@ -9,7 +9,7 @@ import pytest
 from ganger.cli import main
 from ganger.cli.settings import Settings
 from support.commands.cli_world import Ganger, MemoryCluster
-from support.commands.ui_process import client_of, running, stop
+from support.commands.ui_process import client_of, running_ui, stop
 from support.objects.build import pod
 from support.running.api_world import PODS
 
@@ -23,7 +23,7 @@ NEEDED = {
 }
 
 
-def original(name: str) -> click.Command:
+def load_command(name: str) -> click.Command:
     module = name.replace("-", "_")
     return main.import_module(f"ganger.cli.commands.{module}").command
 
@@ -31,14 +31,14 @@ def original(name: str) -> click.Command:
 def commands() -> Iterator[tuple[str, click.Command]]:
     for name in main.COMMANDS:
         if name not in WITHOUT_STORE:
-            command = original(name)
+            command = load_command(name)
             subcommands = getattr(command, "commands", {})
             yield from [(f"{name} {sub}", each) for sub, each in subcommands.items()] or [(name, command)]
 
 
 @pytest.mark.parametrize("program", ["ganger", main.KUBECTL_PLUGIN])
 @pytest.mark.parametrize(("name", "command"), [pytest.param(*each, id=each[0]) for each in commands()])
-def test_every_command_gets_the_same_settings(
+def test_store_and_cluster_flags_work_before_and_after_every_command(
     folder: Path, monkeypatch: pytest.MonkeyPatch, name: str, command: click.Command, program: str
 ) -> None:
     seen: list[Settings] = []
@@ -57,7 +57,9 @@ def test_every_command_gets_the_same_settings(
     assert seen == [Settings("s.db", "lab")] * len(lines)
 
 
-def test_a_question_has_the_same_answer(ganger: Ganger, book: MemoryCluster) -> None:
+def test_output_is_the_same_with_store_flags_before_or_after_the_command(
+    ganger: Ganger, book: MemoryCluster
+) -> None:
     source = "--store", "s.db", "--cluster", "lab"
     ganger.out("log", "import", "-", *source, stdin=ganger.out("log", "export"))
     for words in ("why pg/big --at 14", "config", "log head"):
@@ -79,7 +81,9 @@ def test_a_question_has_the_same_answer(ganger: Ganger, book: MemoryCluster) -> 
         ("why x --cluster a --context prod", "give kubectl's flags to `kubectl ganger`"),
     ],
 )
-def test_contradictions_are_refused(ganger: Ganger, folder: Path, line: str, said: str) -> None:
+def test_conflicting_store_cluster_and_source_flags_are_rejected(
+    ganger: Ganger, folder: Path, line: str, said: str
+) -> None:
     assert said in ganger.error(*line.split())
     assert list(folder.iterdir()) == []
 
@@ -89,7 +93,7 @@ def test_the_error_for_two_stores_has_no_password(ganger: Ganger) -> None:
     assert ("two values" in said, "secret" in said) == (True, False)
 
 
-def test_the_plugin_does_not_take_the_cluster_of_kubectl_for_that_of_a_store(
+def test_kubectl_plugin_requires_a_stores_cluster_flag_before_the_command(
     folder: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main.run(["queue", "--store", "s.db", "--cluster", "lab"], main.KUBECTL_PLUGIN) == 2
@@ -100,7 +104,7 @@ def test_ui_shows_a_store_and_changes_nothing(ganger: Ganger, book: MemoryCluste
     source = "--store", str(folder / "s.db"), "--cluster", "lab"
     ganger.out("log", "import", "-", *source, stdin=ganger.out("log", "export"))
     before = (folder / "s.db").read_bytes()
-    with running(folder, "--no-browser", *source) as process, client_of(process) as client:
+    with running_ui(folder, "--no-browser", *source) as process, client_of(process) as client:
         page = client.get("/ui").text
         assert 'title="All clusters">lab</a>' in page
         assert "/podgroups/big" in page
@@ -115,6 +119,8 @@ def test_ui_creates_no_store(ganger: Ganger, folder: Path) -> None:
     assert list(folder.iterdir()) == []
 
 
-def test_ui_refuses_what_a_store_lacks(ganger: Ganger, book: MemoryCluster) -> None:
+def test_ui_on_a_store_rejects_unknown_cluster_and_namespace_flag(
+    ganger: Ganger, book: MemoryCluster
+) -> None:
     assert "cluster 'lab' does not exist" in ganger.error("ui", "--cluster", "lab")
     assert "-n is for a running cluster" in ganger.error("ui", "--store", "ganger.db", "-n", "team")

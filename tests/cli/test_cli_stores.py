@@ -15,7 +15,7 @@ MANIFESTS = yaml.safe_dump_all(
 )
 
 
-def test_the_whole_way(location: str, ganger: Ganger) -> None:
+def test_apply_run_why_delete_and_replay_work_on_each_database(location: str, ganger: Ganger) -> None:
     store = ("--store", location)
 
     assert ganger.out(*store, "apply", "-f", "-", stdin=MANIFESTS).count("created") == 4
@@ -50,7 +50,9 @@ def test_a_log_keeps_its_hash_in_another_database(postgres_url: str, ganger: Gan
     assert ganger.out("--store", postgres_url, "replay") == ganger.out("replay")
 
 
-def test_forks_windows_and_redaction_on_postgres(postgres_url: str, ganger: Ganger, folder: Path) -> None:
+def test_forks_log_windows_and_redaction_work_on_postgres(
+    postgres_url: str, ganger: Ganger, folder: Path
+) -> None:
     store = ("--store", postgres_url)
     ganger.out(*store, "apply", "-f", "-", stdin=MANIFESTS)
     ganger(*store, "run", "--until-settled", "--virtual-time")
@@ -78,13 +80,13 @@ def test_forks_windows_and_redaction_on_postgres(postgres_url: str, ganger: Gang
         pytest.param("postgresql+psycopg://127.0.0.1:1/db", "error: ", id="no server"),
     ],
 )
-def test_stores_that_cannot_be(ganger: Ganger, store: str, error: str) -> None:
+def test_apply_rejects_invalid_or_unreachable_store_locations(ganger: Ganger, store: str, error: str) -> None:
     assert ganger.error("--store", store, "apply", "-f", "-", stdin=MANIFESTS).startswith(error)
 
 
 @pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("name", ["A", "a/b", "a b", "a\nb", "ä", "x" * 300])
-def test_a_cluster_is_made_by_a_name_that_a_url_can_have(ganger: Ganger, folder: Path, name: str) -> None:
+def test_new_cluster_name_must_be_an_rfc_1123_subdomain(ganger: Ganger, folder: Path, name: str) -> None:
     ganger("apply", "-f", "-", stdin=MANIFESTS)
     ganger("log", "export", "log.jsonl")
     rule = f"error: --cluster: {name!r} must be a lowercase RFC 1123 subdomain"
@@ -98,7 +100,7 @@ def test_a_cluster_is_made_by_a_name_that_a_url_can_have(ganger: Ganger, folder:
         assert ganger.error("--cluster", name, *words, stdin=MANIFESTS).startswith(rule)
 
 
-def test_a_cluster_of_any_name_is_still_used(ganger: Ganger, folder: Path) -> None:
+def test_existing_cluster_with_an_invalid_name_remains_usable(ganger: Ganger, folder: Path) -> None:
     ganger("apply", "-f", "-", stdin=MANIFESTS)
     with sqlite3.connect("ganger.db") as connection:
         connection.execute("UPDATE streams SET name = 'Team A'")

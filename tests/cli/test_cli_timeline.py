@@ -37,11 +37,15 @@ def _pod(name: str) -> tuple[Kind, str]:
     return POD, f"default/{name}"
 
 
-def test_the_cluster(story: MemoryCluster, ganger: Ganger, golden: Golden) -> None:
+def test_timeline_of_the_cluster_matches_golden_output(
+    story: MemoryCluster, ganger: Ganger, golden: Golden
+) -> None:
     golden("timeline", ganger.out("timeline"))
 
 
-def test_a_gang(story: MemoryCluster, ganger: Ganger, golden: Golden) -> None:
+def test_timeline_of_a_gang_matches_golden_output(
+    story: MemoryCluster, ganger: Ganger, golden: Golden
+) -> None:
     found = ganger("timeline", "podgroup/big", "--to", story.position)
 
     assert (found.code, found.err) == (0, "")
@@ -52,7 +56,7 @@ def test_no_line_is_wider_than_a_terminal(story: MemoryCluster, ganger: Ganger) 
     assert max(map(len, ganger.out("timeline", "podgroup/big").splitlines())) <= 80
 
 
-def test_without_block_characters(
+def test_timeline_falls_back_to_ascii_if_blocks_cannot_be_printed(
     story: MemoryCluster, ganger: Ganger, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("ganger.cli.commands.timeline._stdout_can_encode", lambda _: False)
@@ -60,7 +64,7 @@ def test_without_block_characters(
     assert ganger.out("timeline").isascii()
 
 
-def test_json(story: MemoryCluster, ganger: Ganger) -> None:
+def test_timeline_json_has_object_attempts_and_limited_points(story: MemoryCluster, ganger: Ganger) -> None:
     found = json.loads(ganger.out("timeline", "podgroup/big", "--from", "0", "--points", "10", "-o", "json"))
 
     assert len(found["moments"]) <= 10
@@ -68,7 +72,7 @@ def test_json(story: MemoryCluster, ganger: Ganger) -> None:
     assert found["attempts"][-1]["outcome"] == "scheduled"
 
 
-def test_a_file_is_a_cluster_and_not_a_moment(tmp_path: Path, ganger: Ganger) -> None:
+def test_timeline_reads_a_path_after_from_as_a_dump_not_a_time(tmp_path: Path, ganger: Ganger) -> None:
     dump = tmp_path / "cluster.json"
     items = [node("n1", gpu=8), pod("a", gpu=1)]
     dump.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
@@ -97,5 +101,7 @@ def test_a_file_is_a_cluster_and_not_a_moment(tmp_path: Path, ganger: Ganger) ->
         pytest.param(["--from", sys.executable, "--server", "x"], "give one cluster", id="two clusters"),
     ],
 )
-def test_wrong_use(story: MemoryCluster, ganger: Ganger, words: list[str], told: str) -> None:
+def test_timeline_rejects_bad_periods_objects_and_options(
+    story: MemoryCluster, ganger: Ganger, words: list[str], told: str
+) -> None:
     assert told in ganger.error("timeline", *words)

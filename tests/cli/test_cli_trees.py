@@ -47,7 +47,9 @@ def trees(book: MemoryCluster) -> MemoryCluster:
         "why pod chick-0",
     ],
 )
-def test_trees_that_wait(trees: MemoryCluster, ganger: Ganger, golden: Golden, line: str) -> None:
+def test_commands_print_golden_output_for_waiting_composite_groups(
+    trees: MemoryCluster, ganger: Ganger, golden: Golden, line: str
+) -> None:
     patience = ["--deadline", "50"] if line.startswith("why") else []
     told = ganger(*line.split(), "--at", trees.position, *patience)
     assert told.err == ""

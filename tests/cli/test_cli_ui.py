@@ -10,17 +10,17 @@ from ganger.domain.kube.kinds import NODE, POD
 from support.api_servers.changing_api_server import ChangingApiServer
 from support.api_servers.scripted_api_server import write_kubeconfig
 from support.commands.cli_world import Ganger
-from support.commands.ui_process import client_of, running, stop
+from support.commands.ui_process import client_of, running_ui, stop
 from support.objects.build import node, pod
 from support.paths import REPO
 from support.running.api_world import PODS
-from support.stores.growing import wait_for
+from support.stores.waiting import wait_for
 
 SAVED = str(REPO / "examples" / "clusters" / "kueue-lent.json")
 
 
-def test_a_file_is_shown_as_of_its_own_time(tmp_path: Path) -> None:
-    with running(tmp_path, "-f", SAVED) as process, client_of(process) as client:
+def test_ui_shows_a_dump_read_only_as_of_the_time_it_was_saved(tmp_path: Path) -> None:
+    with running_ui(tmp_path, "-f", SAVED) as process, client_of(process) as client:
         read, told = process.stderr.readline(), process.stderr.readline()
         page = client.get("/ui").text
 
@@ -33,8 +33,8 @@ def test_a_file_is_shown_as_of_its_own_time(tmp_path: Path) -> None:
         assert process.stderr.read() == ""
 
 
-def test_the_log_of_a_file_has_its_hashes_and_takes_no_fork(tmp_path: Path) -> None:
-    with running(tmp_path, "--no-browser", "-f", SAVED) as process, client_of(process) as client:
+def test_ui_on_a_dump_serves_log_hashes_and_refuses_to_save_a_fork(tmp_path: Path) -> None:
+    with running_ui(tmp_path, "--no-browser", "-f", SAVED) as process, client_of(process) as client:
         head = client.get("/ganger/v1/log/head").json()
         assert len(head["hash"]) == 64
         assert client.get(f"/ganger/v1/log/{head['position']}").json()["hash"] == head["hash"]
@@ -44,15 +44,15 @@ def test_the_log_of_a_file_has_its_hashes_and_takes_no_fork(tmp_path: Path) -> N
 
 @pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
-def test_it_opens_the_browser_and_stops_at_once(tmp_path: Path, number: int) -> None:
-    with running(tmp_path, "-f", SAVED, browser="/bin/echo opened %s") as process:
+def test_ui_opens_the_browser_and_stops_on_sigterm_or_sighup(tmp_path: Path, number: int) -> None:
+    with running_ui(tmp_path, "-f", SAVED, browser="/bin/echo opened %s") as process:
         url = process.stdout.readline()
         assert process.stdout.readline() == f"opened {url}"
         assert stop(process, number) in (0, 130)
 
 
-def test_a_signal_while_it_reads_leaves_nothing(tmp_path: Path) -> None:
-    with running(tmp_path, "-f", "-") as process:
+def test_signal_while_ui_reads_stdin_leaves_no_temporary_files(tmp_path: Path) -> None:
+    with running_ui(tmp_path, "-f", "-") as process:
         process.stdin.write(" " * 2**21)  # more than a pipe holds, so it is copying now
         process.stdin.flush()
         assert list((tmp_path / "own").iterdir())
@@ -60,12 +60,12 @@ def test_a_signal_while_it_reads_leaves_nothing(tmp_path: Path) -> None:
         assert stop(process) == 130
 
 
-def test_it_follows_a_cluster(tmp_path: Path) -> None:
+def test_ui_follows_one_namespace_of_a_running_cluster_read_only(tmp_path: Path) -> None:
     with ChangingApiServer().running() as server:
         server.put(NODE, node("n1"))
         server.put(POD, pod("early"))
         words = "--no-browser", "--kubeconfig", str(write_kubeconfig(tmp_path, server.url)), "-n", "default"
-        with running(tmp_path, *words) as process, client_of(process) as client:
+        with running_ui(tmp_path, *words) as process, client_of(process) as client:
             assert client.get(f"{PODS}/early").is_success
             assert "data-stream" in client.get("/ui").text
             first, other = client.get("/ui").text, client.get("/ui?namespace=other").text
@@ -87,13 +87,13 @@ def test_no_remedy_is_tested_without_the_pods_of_other_namespaces(tmp_path, only
         server.put(NODE, node("n1", unschedulable=True))
         server.put(POD, pod("p", cpu="1"))
         words = "--no-browser", "--kubeconfig", str(write_kubeconfig(tmp_path, server.url)), *only
-        with running(tmp_path, *words) as process, client_of(process) as client:
+        with running_ui(tmp_path, *words) as process, client_of(process) as client:
             answer = client.get("/ganger/v1/namespaces/default/pods/p/why").json()
             assert {each["proved"] for each in answer["wouldHelp"]} == {proved}
             assert stop(process) == 0
 
 
-def test_wrong_use_is_one_line(ganger: Ganger, folder: Path) -> None:
+def test_ui_rejects_a_busy_port_bad_file_or_missing_source(ganger: Ganger, folder: Path) -> None:
     (folder / "notes.txt").write_text("no cluster\n")
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = str(taken.getsockname()[1])

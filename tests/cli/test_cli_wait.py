@@ -41,8 +41,8 @@ def job(name, cpu="1", **more):
 
 
 @contextmanager
-def waits(*words):
-    """A process of `why`, and the first line of its first answer."""
+def why_process(*words):
+    """Run `why` as a process; yield it and the first line of its first answer."""
     command = [BIN / "ganger", "why", *words]
     with Forked(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
         try:
@@ -62,14 +62,14 @@ def waits(*words):
         ("--wait job/a --at 3 --server unused", "either --wait or --at"),
     ],
 )
-def test_bad_input_gets_one_line(ganger, words, said):
+def test_why_wait_rejects_bad_arguments_with_a_one_line_error(ganger, words, said):
     code, out, error = ganger("why", *words.split())
     assert (code, out, error.count("\n")) == (2, "", 1)
     assert said in error
 
 
 @needs_assets
-def test_on_a_real_control_plane(ganger, tmp_path):
+def test_wait_ends_on_timeout_hopeless_job_or_start_on_a_real_cluster(ganger, tmp_path):
     with shared_api_server(tmp_path, controllers="job") as server:
         source = ("--kubeconfig", str(tmp_path / "admin.kubeconfig"), "--context", "real")
         server.post("/api/v1/nodes", NODE)
@@ -87,7 +87,7 @@ def test_on_a_real_control_plane(ganger, tmp_path):
         assert (code, "cannot get an image" in out, "waiting will not" in error) == (1, True, True)
 
         _set_status(server, pod, containerStatuses=None)
-        with waits("--wait", "job/train", *source) as (process, first):
+        with why_process("--wait", "job/train", *source) as (process, first):
             assert "has not started" in first
             _set_status(server, pod, phase="Running")
             assert "Job default/train has started" in process.stdout.read()
@@ -104,13 +104,13 @@ def pod_for(name):
     return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec_of({"cpu": "40"})}
 
 
-def test_a_server_is_asked_until_it_runs(tmp_path):
+def test_why_wait_polls_a_server_until_the_pod_starts(tmp_path):
     with serving(tmp_path) as server:
         server.post("/api/v1/nodes", NODE)
         server.post(PODS, pod_for("first"))
         wait_until(lambda: server.get(f"{PODS}/first")["status"]["phase"] == "Running", "the first runs")
         server.post(PODS, pod_for("second"))
-        with waits("pod/second", "--wait=2m", "--server", server.url) as (process, first):
+        with why_process("pod/second", "--wait=2m", "--server", server.url) as (process, first):
             assert "is Scheduled" not in first
             server.client.delete(f"{PODS}/first", params={"gracePeriodSeconds": 0})
             assert "Pod default/second is Scheduled\n" in process.stdout.read()
@@ -118,7 +118,7 @@ def test_a_server_is_asked_until_it_runs(tmp_path):
 
 
 @pytest.mark.parametrize("stop", [signal.SIGKILL, signal.SIGSTOP])
-def test_a_server_that_stops_answering_is_no_success(tmp_path, monkeypatch, stop):
+def test_wait_fails_if_the_server_stops_answering(tmp_path, monkeypatch, stop):
     monkeypatch.setattr(waiting, "ANSWER_TIMEOUT_S", 0.3)
     monkeypatch.setattr(waiting, "_POLL_DELAY_FACTOR", 0)
     with serving(tmp_path) as server:

@@ -1,4 +1,4 @@
-"""whatif: who would fare otherwise."""
+"""`ganger whatif`: the jobs that a change would affect."""
 
 import json
 from pathlib import Path
@@ -19,18 +19,24 @@ def more(folder: Path) -> str:
     return "n3.yaml"
 
 
-def test_at_a_past_moment(book: MemoryCluster, ganger: Ganger, golden: Golden, more: str) -> None:
+def test_whatif_at_a_past_position_prints_golden_differences(
+    book: MemoryCluster, ganger: Ganger, golden: Golden, more: str
+) -> None:
     found = ganger("whatif", "--at", "5", "-f", more, "--delete", "pod/trainer-0")
 
     assert (found.code, found.err) == (1, "")
     golden("whatif-past", found.out)
 
 
-def test_at_the_end(book: MemoryCluster, ganger: Ganger, golden: Golden, more: str) -> None:
+def test_whatif_adding_a_node_at_the_log_end_prints_golden_output(
+    book: MemoryCluster, ganger: Ganger, golden: Golden, more: str
+) -> None:
     golden("whatif", ganger("whatif", "--at", NOW, "-f", more).out)
 
 
-def test_an_eviction(book: MemoryCluster, ganger: Ganger, golden: Golden, folder: Path) -> None:
+def test_whatif_shows_the_preemption_caused_by_a_high_priority_pod(
+    book: MemoryCluster, ganger: Ganger, golden: Golden, folder: Path
+) -> None:
     high = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": {"name": "high"}}
     vip = pod("vip", gpu=8, priorityClassName="high")
     (folder / "vip.yaml").write_text(yaml.safe_dump_all([high | {"value": 1000}, vip]))
@@ -39,8 +45,9 @@ def test_an_eviction(book: MemoryCluster, ganger: Ganger, golden: Golden, folder
 
 
 @pytest.mark.parametrize("name", ["node", "node-before-its-pods-end"])
-def test_a_node_is_deleted(book: MemoryCluster, ganger: Ganger, golden: Golden, name: str) -> None:
-    """Under a whole gang, of which the answer must not say that nothing differs."""
+def test_whatif_deleting_a_node_reports_its_gang_as_affected(
+    book: MemoryCluster, ganger: Ganger, golden: Golden, name: str
+) -> None:
     span = [] if name == "node" else ["--for", "10s"]
     found = ganger("whatif", "--at", NOW, "--delete", "node/n1", *span)
 
@@ -48,8 +55,9 @@ def test_a_node_is_deleted(book: MemoryCluster, ganger: Ganger, golden: Golden, 
     golden(f"whatif-{name}", found.out)
 
 
-def test_members_that_are_left(book: MemoryCluster, ganger: Ganger) -> None:
-    """Of gangs of both kinds."""
+def test_whatif_reports_podgroups_and_composites_falling_below_minimum(
+    book: MemoryCluster, ganger: Ganger
+) -> None:
     below = {
         "parentCompositePodGroupName": "tree",
         "workloadRef": {"workloadName": "job", "templateName": "a"},
@@ -72,7 +80,7 @@ def test_members_that_are_left(book: MemoryCluster, ganger: Ganger) -> None:
     ) in found.out
 
 
-def test_a_taint_for_which_kubernetes_would_evict(
+def test_whatif_reports_pods_that_a_noexecute_taint_would_evict(
     book: MemoryCluster, ganger: Ganger, golden: Golden, folder: Path
 ) -> None:
     tainted = node("n1", gpu=8, labels={"zone": "a"}, taints=[{"key": "broken", "effect": "NoExecute"}])
@@ -83,18 +91,24 @@ def test_a_taint_for_which_kubernetes_would_evict(
     golden("whatif-taint", found.out)
 
 
-def test_nothing_differs(book: MemoryCluster, ganger: Ganger, golden: Golden) -> None:
+def test_whatif_without_changes_reports_no_difference_and_exits_0(
+    book: MemoryCluster, ganger: Ganger, golden: Golden
+) -> None:
     found = ganger("whatif", "--at", NOW)
 
     assert found.code == 0
     golden("whatif-same", found.out)
 
 
-def test_cut_off(book: MemoryCluster, ganger: Ganger, golden: Golden, more: str) -> None:
+def test_whatif_reports_being_cut_off_by_its_deadline(
+    book: MemoryCluster, ganger: Ganger, golden: Golden, more: str
+) -> None:
     golden("whatif-cut-off", ganger("whatif", "--at", NOW, "-f", more, "--deadline", "0").out)
 
 
-def test_json(book: MemoryCluster, ganger: Ganger, folder: Path, more: str) -> None:
+def test_whatif_json_lists_changes_fork_point_and_differences(
+    book: MemoryCluster, ganger: Ganger, folder: Path, more: str
+) -> None:
     (folder / "gone").mkdir()
     (folder / "gone" / "big.yaml").write_text(yaml.safe_dump(pod("big-0")))
     found = ganger("whatif", "--at", NOW, "-f", more, "--delete-file", "gone", "--for", "1m", "-o", "json")
@@ -107,7 +121,9 @@ def test_json(book: MemoryCluster, ganger: Ganger, folder: Path, more: str) -> N
     assert (big["entity"], big["with"]["pods"]) == ("PodGroup/default/big", 1)
 
 
-def test_another_configuration(book: MemoryCluster, ganger: Ganger, folder: Path) -> None:
+def test_whatif_lists_a_new_scheduler_config_as_a_change(
+    book: MemoryCluster, ganger: Ganger, folder: Path
+) -> None:
     document = {
         "apiVersion": "kubescheduler.config.k8s.io/v1",
         "kind": "KubeSchedulerConfiguration",
@@ -120,7 +136,9 @@ def test_another_configuration(book: MemoryCluster, ganger: Ganger, folder: Path
     assert "\nWhat if  KubeSchedulerConfiguration configured\n" in found.out
 
 
-def test_a_fork_that_is_kept(book: MemoryCluster, ganger: Ganger, more: str) -> None:
+def test_whatif_save_stores_the_fork_as_a_new_queryable_cluster(
+    book: MemoryCluster, ganger: Ganger, more: str
+) -> None:
     found = ganger("whatif", "--at", "5", "-f", more, "--save", "try")
 
     assert found.err == "Saved as cluster try: ganger --cluster try queue, why, history, replay\n"
@@ -145,7 +163,9 @@ def test_a_fork_that_is_kept(book: MemoryCluster, ganger: Ganger, more: str) -> 
         pytest.param(["--config", "two.yaml"], "a configuration must be one document, not 2", id="two"),
     ],
 )
-def test_wrong_use(book: MemoryCluster, ganger: Ganger, folder: Path, words: list[str], told: str) -> None:
+def test_whatif_rejects_invalid_options_and_manifests(
+    book: MemoryCluster, ganger: Ganger, folder: Path, words: list[str], told: str
+) -> None:
     (folder / "wrong.yaml").write_text(yaml.safe_dump(node("N")))
     (folder / "two.yaml").write_text(yaml.safe_dump_all([node("a"), node("b")]))
 
@@ -153,7 +173,7 @@ def test_wrong_use(book: MemoryCluster, ganger: Ganger, folder: Path, words: lis
 
 
 @pytest.mark.parametrize("at", [pytest.param([], id="now"), pytest.param(["--at", NOW], id="in the past")])
-def test_a_manifest_that_another_cluster_has_printed(
+def test_whatif_accepts_a_manifest_with_foreign_uid_and_resource_version(
     book: MemoryCluster, ganger: Ganger, folder: Path, at: list[str]
 ) -> None:
     changed = node("n1", gpu=8)
@@ -164,8 +184,7 @@ def test_a_manifest_that_another_cluster_has_printed(
     assert "Node/n1 " in told.out
 
 
-def test_what_still_waits_in_a_cluster_of_another_scheduler(ganger: Ganger, folder: Path) -> None:
-    """With the reason after the change, not that of the other scheduler before it."""
+def test_whatif_on_a_dump_gives_the_waiting_reason_after_the_change(ganger: Ganger, folder: Path) -> None:
     cluster = [node(f"n{number}", gpu=8) for number in range(3)]
     cluster += [pod(f"one-{number}", gpu=1, nodeName=f"n{number}") for number in range(3)]
     cluster += [group("gang", 3), *(pod(f"gang-{number}", gpu=8, group="gang") for number in range(3))]
@@ -179,7 +198,9 @@ def test_what_still_waits_in_a_cluster_of_another_scheduler(ganger: Ganger, fold
     )
 
 
-def test_a_dump_after_f_is_applied_with_a_warning(book: MemoryCluster, ganger: Ganger, folder: Path) -> None:
+def test_dump_passed_with_f_is_applied_with_a_hint_to_use_from(
+    book: MemoryCluster, ganger: Ganger, folder: Path
+) -> None:
     dump = [node("n3", gpu=8), pod("old", nodeName="n3")]
     (folder / "dump.yaml").write_text(yaml.safe_dump_all(dump))
     found, named = (ganger(*source, "whatif", "-f", "dump.yaml") for source in ((), ("--store", "ganger.db")))

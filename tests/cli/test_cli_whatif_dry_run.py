@@ -26,7 +26,7 @@ def manifest(api, kind, name, **fields):
     return {"apiVersion": api, "kind": kind, "metadata": {"name": name}, **fields}
 
 
-def within(namespace, found):
+def in_namespace(namespace, found):
     return {**found, "metadata": {**found["metadata"], "namespace": namespace}}
 
 
@@ -61,7 +61,7 @@ def variables(*names):
     return [{"name": name, "value": "1"} for name in names]
 
 
-def definition(kind, group="example.com", version="v1"):
+def crd(kind, group="example.com", version="v1"):
     plural, schema = f"{kind.lower()}s", {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
     versions = [{"name": version, "served": True, "storage": True, "schema": {"openAPIV3Schema": schema}}]
     names = {"kind": kind, "plural": plural}
@@ -100,9 +100,9 @@ REFUSED = {
     "an hour of 24": cron_job("0 24 * * *"),
     "another image of a Job": job("old", template(image="other", env=variables("A", "B"))),
     "a Job loses a variable": job("old", template(env=variables("A"))),
-    "no such namespace": within("nowhere", job()),
+    "no such namespace": in_namespace("nowhere", job()),
     "no such PriorityClass": pod(priorityClassName="high"),
-    "Pod Security": within("strict", pod()),
+    "Pod Security": in_namespace("strict", pod()),
     "a kind that is not served": sweep("new", "Sweeep"),
     "a version that is not served": {**cron_job("0 3 * * *"), "apiVersion": "batch/v1beta1"},
     "a kind that whatif skips": manifest(
@@ -130,7 +130,7 @@ def plane(tmp_path_factory):
         subjects = [{"kind": "User", "name": "reader"}]
         first = [
             strict,
-            definition("Sweep"),
+            crd("Sweep"),
             node("a", cpu=16),
             manifest(f"{RBAC}/v1", "ClusterRole", "lists", rules=rules),
             manifest(f"{RBAC}/v1", "ClusterRoleBinding", "lists", roleRef=role, subjects=subjects),
@@ -185,7 +185,7 @@ def ask(ganger, plane, monkeypatch):
 
 @needs_assets
 @pytest.mark.parametrize("given", ACCEPTED.values(), ids=ACCEPTED)
-def test_what_kubectl_may_apply_is_judged_as_the_server_returns_it(ask, plane, given):
+def test_server_dry_run_accepts_the_manifests_that_kubectl_accepts(ask, plane, given):
     result = ask([given], "-o", "json")
     assert json.loads(result.out)["dryRun"]["accepted"] == [
         f"{given['kind']}/default/{given['metadata']['name']}"
@@ -201,7 +201,7 @@ def test_what_kubectl_may_apply_is_judged_as_the_server_returns_it(ask, plane, g
 
 @needs_assets
 @pytest.mark.parametrize("given", REFUSED.values(), ids=REFUSED)
-def test_a_refusal_has_the_words_that_kubectl_prints(ask, plane, given):
+def test_dry_run_rejection_has_the_same_message_as_kubectl(ask, plane, given):
     result, peer = ask([job("first"), given]), kubectl_apply(plane[1], [given], "--dry-run=server")
     assert (result.code, result.out, peer.returncode) == (2, "", 1)
     place, _, words = " ".join(result.err.split()).partition(
@@ -213,7 +213,7 @@ def test_a_refusal_has_the_words_that_kubectl_prints(ask, plane, given):
 
 
 @needs_assets
-def test_a_missing_right_is_named_and_gives_no_answer(ask):
+def test_dry_run_without_create_permission_names_it_and_cannot_tell(ask):
     for given in (job(), job(parallelism=100)):
         result = ask([given], user="reader")
         assert result.code == 2
@@ -227,12 +227,12 @@ def test_a_missing_right_is_named_and_gives_no_answer(ask):
 @pytest.mark.parametrize(
     ("needed", "given"),
     [
-        (manifest("v1", "Namespace", "new"), within("new", job())),
+        (manifest("v1", "Namespace", "new"), in_namespace("new", job())),
         (manifest("scheduling.k8s.io/v1", "PriorityClass", "high", value=1), pod(priorityClassName="high")),
-        (definition("Trial"), sweep("new", "Trial")),
+        (crd("Trial"), sweep("new", "Trial")),
     ],
 )
-def test_what_an_earlier_manifest_would_create_is_no_refusal(ask, needed, given):
+def test_dependency_on_an_earlier_manifest_is_unjudged_not_rejected(ask, needed, given):
     result = ask([needed, given, job("other")], "-o", "json")
     doubt = f"it needs {needed['kind']} {needed['metadata']['name']}, which a dry run does not create"
     submitted = json.loads(result.out)["submitted"]
@@ -244,7 +244,7 @@ def test_what_an_earlier_manifest_would_create_is_no_refusal(ask, needed, given)
 def test_a_kind_that_is_not_installed_is_refused_without_a_dry_run_too(ask, plane):
     roles = {"Worker": {"replicas": 1, "template": template()}}
     given = manifest("kubeflow.org/v2beta1", "MPIJob", "train", spec={"mpiReplicaSpecs": roles})
-    its_definition = definition("MPIJob", "kubeflow.org", "v2beta1")
+    its_definition = crd("MPIJob", "kubeflow.org", "v2beta1")
     assert "no matches for kind" in kubectl_apply(plane[1], [given], "--dry-run=server").stderr
     result = ask([given], "--dry-run=none")
     assert (result.code, "the kind is not installed" in " ".join(result.err.split())) == (2, True)
@@ -261,7 +261,7 @@ def test_a_deleted_job_is_replaced_and_not_patched(ask):
 
 
 @needs_assets
-def test_the_server_gives_names_and_warnings(ask):
+def test_dry_run_reports_the_servers_generated_names_and_warnings(ask):
     result = ask([{**job(), "metadata": {"generateName": "run-"}}], "-n", "strict", "-o", "json")
     (submitted,) = json.loads(result.out)["submitted"]
     assert (submitted["namespace"], submitted["name"][:4], len(submitted["name"])) == ("strict", "run-", 9)
@@ -269,7 +269,7 @@ def test_the_server_gives_names_and_warnings(ask):
 
 
 @needs_assets
-def test_a_webhook_that_is_down_gives_no_answer(ask, plane):
+def test_whatif_cannot_tell_if_an_admission_webhook_is_down(ask, plane):
     hook = {
         "name": "down.example.com",
         "admissionReviewVersions": ["v1"],
@@ -298,13 +298,13 @@ def test_a_webhook_that_is_down_gives_no_answer(ask, plane):
 
 
 @needs_assets
-def test_the_model_of_a_webhook_does_not_overrule_the_server(ask, plane):
-    of_kueue = definition("LocalQueue", "kueue.x-k8s.io", "v1beta2")
-    queue = within(
+def test_dry_run_result_overrides_the_simulated_kueue_webhook(ask, plane):
+    of_kueue = crd("LocalQueue", "kueue.x-k8s.io", "v1beta2")
+    queue = in_namespace(
         "kube-public", manifest("kueue.x-k8s.io/v1beta2", "LocalQueue", "default", spec={"clusterQueue": "a"})
     )
     wait_until(lambda: not kubectl_apply(plane[1], [of_kueue, queue]).returncode, "LocalQueues are served")
-    given = [within("kube-public", job()), within("kube-public", pod())]
+    given = [in_namespace("kube-public", job()), in_namespace("kube-public", pod())]
     assert "LocalQueue default" in ask(given, "--dry-run=none").unwrapped
     result = ask(given)
     assert (result.code, "LocalQueue" in result.out) == (0, False)
@@ -329,14 +329,14 @@ def test_the_content_of_a_secret_is_never_shown(ask, name):
 
 
 @needs_assets
-def test_a_name_cannot_lead_to_another_path_or_query(ask):
+def test_object_name_cannot_inject_a_url_path_or_query(ask):
     assert "apiVersion: Required value" in ask([{"kind": "Job", "metadata": {"name": "a"}}]).err
     for name in ("old?a=b", "old#", "old/status", ".."):
         assert "refuses" in ask([job(name)]).err
 
 
 @needs_assets
-def test_python_has_the_same_option(plane):
+def test_python_library_supports_server_dry_run(plane):
     with library.open(kubeconfig=plane[1]) as cluster:
         assert not cluster.whatif(job()).dry_run.asked
         assert cluster.whatif(job(), dry_run="server").dry_run.accepted == ("Job/default/train",)
@@ -344,7 +344,7 @@ def test_python_has_the_same_option(plane):
             cluster.whatif(REFUSED["a probe without a handler"], dry_run="server")
 
 
-def test_only_a_yes_about_a_real_cluster_says_that_the_server_was_not_asked(ganger):
+def test_no_dry_run_note_appears_only_if_job_would_start_on_a_real_cluster(ganger):
     Path("cluster.yaml").write_text(yaml.safe_dump(node("a", cpu=16)))
     ganger("apply", "-f", "cluster.yaml")
 

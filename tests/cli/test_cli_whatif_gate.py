@@ -65,14 +65,14 @@ def ask(ganger):
         pytest.param([node("c")], 2, "Cannot tell whether a job would start: no job was found", id="no job"),
     ],
 )
-def test_exit_code_and_first_line_agree(ask, manifests, code, first):
+def test_require_start_exit_code_matches_the_verdict_in_the_first_line(ask, manifests, code, first):
     told = ask(manifests, "--require-start")
     assert (told.code, told.out[: len(first)]) == (code, first)
     assert ask(manifests, "--require-start", "-o", "json").code == code
 
 
 @pytest.mark.parametrize("pods", [1, 3])
-def test_a_submitted_job_is_told_once(ask, pods):
+def test_whatif_reports_a_submitted_job_only_once(ask, pods):
     code, out, _ = ask([job(pods=pods)])
     assert code == 1
     assert out.count("default/train would") == 1
@@ -82,20 +82,20 @@ def test_a_submitted_job_is_told_once(ask, pods):
 
 
 @pytest.mark.parametrize(("gpus", "code"), [(8, 2), (9, 1)])
-def test_unread_pods_may_have_the_room(ask, gpus, code):
+def test_unread_pods_turn_would_start_into_cannot_tell(ask, gpus, code):
     cluster = [*ALONE, namespace("other")]
     told = ask([job(gpus=gpus)], "--require-start", "-o", "json", cluster=cluster)
     assert (told.code, json.loads(told.out)["submitted"][0]["starts"]) == (code, None if code == 2 else False)
 
 
-def test_one_namespace_of_a_real_cluster_is_not_the_whole_cluster(ask):
+def test_require_start_cannot_tell_from_one_namespace_of_a_real_cluster(ask):
     real = namespace("default")
     real["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z"
     cluster = [*(each for each in ALONE if each["kind"] != "Namespace"), real]
     assert ask([job()], "--require-start", cluster=cluster).code == 2
 
 
-def test_a_deadline_is_no_verdict(ask):
+def test_require_start_exits_2_if_the_deadline_stops_the_simulation(ask):
     told = ask([job(pods=3)], "--require-start", "--deadline", "0")
     assert told.code == 2
     assert "the deadline stopped the simulation before an answer" in told.unwrapped.splitlines()[0]
@@ -110,35 +110,35 @@ def test_a_deadline_is_no_verdict(ask):
         pytest.param(job(gpus=9), "in the template of Job train", id="request"),
     ],
 )
-def test_a_remedy_changes_the_manifest(ask, manifest, change):
+def test_remedy_for_a_submitted_job_is_a_manifest_edit_not_a_command(ask, manifest, change):
     (told,) = json.loads(ask([manifest], "-o", "json").out)["submitted"]
     assert any(each["change"].endswith(change) for each in told["wouldHelp"]), told["wouldHelp"]
     assert not any(each["commands"] or each["loses"] for each in told["wouldHelp"])
     assert "  Would help   " in ask([manifest]).out
 
 
-def test_a_new_pod_is_not_created_again(ask):
+def test_remedy_for_a_submitted_pod_edits_it_instead_of_recreating_it(ask):
     (told,) = json.loads(ask([pod("p", gpu=9)], "-o", "json").out)["submitted"]
     assert told["wouldHelp"][0]["change"].endswith("from 9 to 8 in Pod p")
 
 
-def test_a_job_that_exists_has_a_warning(ask):
+def test_whatif_warns_if_the_submitted_job_already_exists(ask):
     assert "  Warning      this Job exists already" in ask([job()], cluster=[*ALONE, job()]).out
 
 
-def test_a_remedy_for_an_existing_object_keeps_its_command(ask):
+def test_remedy_for_an_existing_node_includes_its_kubectl_command(ask):
     cordoned = {**NODES[1], "spec": {"unschedulable": True}}
     assert "kubectl uncordon b" in ask([job(pods=2)], cluster=[NODES[0], cordoned, *ALONE[2:]]).out
 
 
-def test_an_unknown_kind_is_never_without_effect(ask):
+def test_unknown_job_kind_gives_cannot_tell_instead_of_no_effect(ask):
     code, out, _ = ask([MODEL], "-n", "team")
     assert code == 1
     assert out.startswith("Cannot tell whether Model team/owl would start: ")
     assert "jobs affected" not in out
 
 
-def test_an_unknown_kind_needs_a_name(ask):
+def test_manifest_of_an_unknown_kind_is_rejected_without_a_name(ask):
     code, _, err = ask([{**MODEL, "metadata": None}, job()])
     assert code == 2
     assert "document 1" in err
@@ -157,17 +157,17 @@ def test_an_unknown_kind_needs_a_name(ask):
         pytest.param(job(), False, id="known"),
     ],
 )
-def test_which_kinds_are_unknown_jobs(manifest, expected):
+def test_unknown_kind_counts_as_job_if_it_has_containers_or_resources(manifest, expected):
     assert is_unknown_job(manifest) is expected
 
 
-def test_the_library_cannot_tell_of_an_unknown_kind(folder):
+def test_library_whatif_cannot_tell_whether_an_unknown_kind_starts(folder):
     (folder / "cluster.yaml").write_text(yaml.safe_dump_all(ALONE))
     with library.open("cluster.yaml") as cluster:
         assert [(each.kind, each.starts) for each in cluster.whatif(MODEL).submitted] == [("Model", None)]
 
 
-def test_the_gate_asks_a_server(ask, book):
+def test_require_start_exits_0_1_or_2_with_a_ganger_server(ask, book):
     with serving(book) as url:
         codes = [ask([each], "--require-start", "--server", url).code for each in (job(gpus=0), job(gpus=99))]
         unknown = ask([MODEL], "--require-start", "--server", url)
@@ -175,7 +175,7 @@ def test_the_gate_asks_a_server(ask, book):
     assert unknown.out.startswith("Cannot tell whether Model default/owl")
 
 
-def test_the_gate_reads_the_answer_of_an_older_server(ask, book, monkeypatch):
+def test_require_start_understands_the_response_of_an_older_server(ask, book, monkeypatch):
     old = json.loads(ask([job(pods=3)], "-o", "json").out)
     fields = ("kind", "namespace", "name", "starts", "findings")
     old["submitted"] = [{name: each[name] for name in fields} for each in old["submitted"]]

@@ -49,7 +49,7 @@ def jobs_in(result):
     return {each["job"]: each for each in json.loads(result.out)["jobs"]}
 
 
-def test_a_drain_moves_pods_with_a_controller_and_leaves_those_of_the_node(ganger, dump):
+def test_drain_moves_controlled_pods_and_leaves_daemonset_and_mirror_pods(ganger, dump):
     daemon = owned(running("agent"), "DaemonSet", "agent")
     mirror = owned(running("etcd"), "Node", "a", "v1")
     ask = dump(node("a", gpu=8), node("b", gpu=2), *web(3), daemon, mirror, running("bare"))
@@ -72,7 +72,7 @@ def test_a_drain_moves_pods_with_a_controller_and_leaves_those_of_the_node(gange
     ],
     ids=["counted", "with a status", "empty selector"],
 )
-def test_a_budget_comes_back_when_a_replacement_runs(ganger, dump, protection):
+def test_pdb_allows_further_evictions_only_once_replacements_run(ganger, dump, protection):
     ask = dump(node("a", gpu=8), node("b", gpu=1), *web(3), protection)
 
     assert refusal(ganger, *ask, "--drain", "a").endswith(
@@ -83,7 +83,7 @@ def test_a_budget_comes_back_when_a_replacement_runs(ganger, dump, protection):
     assert (job["effect"], job["evicted"], job["nodes"]) == ("moves", 3, ["b", "b-1", "b-2"])
 
 
-def test_a_budget_that_forbids_the_drain_can_be_edited(ganger, dump):
+def test_drain_blocked_by_a_pdb_succeeds_with_a_loosened_pdb(ganger, dump):
     strict = with_status(budget("web", labels=WEB, minAvailable=2), disruptionsAllowed=0)
     ask = dump(node("a", gpu=8), node("b", gpu=8), *web(2), strict)
     dump(budget("web", labels=WEB, minAvailable=1), name="loose.json")
@@ -99,7 +99,7 @@ def test_a_pod_with_two_budgets_is_never_evicted(ganger, dump):
     assert "more than one PodDisruptionBudget: default/x, default/y" in told
 
 
-def test_a_gang_falls_below_its_minimum(ganger, dump):
+def test_drain_reports_a_gang_falling_below_its_min_count(ganger, dump):
     members = [owned(running(f"g-{on}", on, gpu=1, group="g"), "Job", "g", "batch/v1") for on in "ab"]
     ask = dump(*(node(name, gpu=1) for name in "abc"), group("g", 2), *members)
 
@@ -110,7 +110,7 @@ def test_a_gang_falls_below_its_minimum(ganger, dump):
     assert (job["effect"], job["waiting"]) == ("waits", 1)
 
 
-def test_new_nodes_have_the_daemons_of_their_model_and_no_cordon(ganger, dump):
+def test_added_nodes_copy_daemonset_pods_but_not_the_cordon(ganger, dump):
     daemon = owned(running("agent", cpu="6"), "DaemonSet", "agent")
     waiting = [owned(pod(f"web-{n}", cpu="1")) for n in range(30)]
     ask = dump(node("a", cpu="8", unschedulable=True), daemon, *waiting)
@@ -121,7 +121,7 @@ def test_new_nodes_have_the_daemons_of_their_model_and_no_cordon(ganger, dump):
     assert "web-" not in told.partition("Still waiting")[0]
 
 
-def test_what_still_waits_is_grouped_by_cause(ganger, dump):
+def test_jobs_still_waiting_are_grouped_by_cause(ganger, dump):
     waiting = [pod(f"big-{n}", gpu=9 + n) for n in range(8)]
     for n in range(6):
         waiting.append(pod(f"rare-{n}"))
@@ -147,11 +147,11 @@ def test_what_still_waits_is_grouped_by_cause(ganger, dump):
         ("--like a", "give --add-nodes N and --like NODE together"),
     ],
 )
-def test_bad_input(ganger, dump, words, told):
+def test_whatif_rejects_unknown_nodes_and_bad_add_nodes_options(ganger, dump, words, told):
     assert told in refusal(ganger, *dump(node("a")), *words.split())
 
 
-def test_a_new_pod_gets_new_claims(book, ganger, dump):
+def test_replacement_of_a_drained_pod_gets_new_ephemeral_claims(book, ganger, dump):
     fast = {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "fast"}}
     fast |= {"provisioner": "example.com/disk", "volumeBindingMode": "WaitForFirstConsumer"}
     asked = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}

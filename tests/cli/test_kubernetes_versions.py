@@ -27,7 +27,7 @@ GANGS = [
 ]
 
 
-def dump(name):
+def read_dump(name):
     return json.loads((DUMPS / f"{name}.json").read_text())["items"]
 
 
@@ -35,7 +35,7 @@ def of_kind(objects, kind):
     return [each for each in objects if each["kind"] == kind]
 
 
-def saved(objects):
+def write_dump(objects):
     Path("dump.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
     return "dump.json"
 
@@ -54,7 +54,7 @@ def rules_of(name, evidence):
     return {"kubernetes": f"1.{name[2:4]}", "cluster": f"1.{name[2:4]}", "evidence": evidence}
 
 
-def check(answer, verdict, text):
+def assert_verdict(answer, verdict, text):
     assert answer["verdict"] == verdict
     assert text in f"{answer['finding']} {answer['note']}"
     assert answer["agrees"] is (True if verdict == "Unschedulable" else None)
@@ -66,7 +66,7 @@ def serving(name) -> Iterator[ChangingApiServer]:
     kinds = {}
     with ChangingApiServer().running() as server:
         server.version = {"gitVersion": f"v1.{name[2:4]}.1-eks-1a2b3c"}
-        for each in dump(name):
+        for each in read_dump(name):
             served = replace(kind_of(each), versions=(each.pop("apiVersion").rpartition("/")[2],))
             server.put(kinds.setdefault(each.pop("kind"), served), each)
         server.kinds = [NAMESPACE, *kinds.values()]
@@ -74,42 +74,42 @@ def serving(name) -> Iterator[ChangingApiServer]:
 
 
 @pytest.mark.parametrize(("name", "verdict", "text"), GANGS)
-def test_a_gang_in_a_file(ganger, name, verdict, text):
-    answer = why(ganger, "-f", saved(dump(name)))
-    check(answer, verdict, text)
+def test_why_explains_gangs_of_each_version_from_a_dump(ganger, name, verdict, text):
+    answer = why(ganger, "-f", write_dump(read_dump(name)))
+    assert_verdict(answer, verdict, text)
     assert answer["rules"] == rules_of(name, "apiVersions")
 
 
 @pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(("name", "verdict", "text"), GANGS)
-def test_a_gang_in_an_api_server(ganger, folder, name, verdict, text):
+def test_why_explains_gangs_of_each_version_from_an_api_server(ganger, folder, name, verdict, text):
     with serving(name) as server:
         told = ganger("why", "train", "-o", "json", "--kubeconfig", str(write_kubeconfig(folder, server.url)))
-    check(json.loads(told.out), verdict, text)
+    assert_verdict(json.loads(told.out), verdict, text)
     assert json.loads(told.out)["rules"] == rules_of(name, "server")
     assert f"; rules of Kubernetes 1.{name[2:4]} (the API server is 1.{name[2:4]})\n" in told.err
 
 
 @pytest.mark.sampled(every=5)
 @pytest.mark.parametrize(("name", "verdict", "text"), GANGS)
-def test_a_gang_in_a_record(ganger, folder, name, verdict, text):
+def test_why_explains_gangs_of_each_version_from_a_recording(ganger, folder, name, verdict, text):
     with serving(name) as server, closing(RecordProcess(server.url, "ganger.db", folder)) as recorder:
         server.has_watch_list = name == "k135-lacks-gpus"
         recorder.start("--keep", "all" if name == "k136-disruption-mode" else "scheduling")
-        recorder.wait_for_note(f" kinds, {len(dump(name)) + 1} objects, ")
+        recorder.wait_for_note(f" kinds, {len(read_dump(name)) + 1} objects, ")
         assert recorder.stop() == 0
     answer = why(ganger)
-    check(answer, verdict, text)
+    assert_verdict(answer, verdict, text)
     assert answer["rules"] == rules_of(name, "server")
 
 
 @pytest.mark.sampled(every=10)
 @pytest.mark.parametrize("order", [list, reversed])
 @pytest.mark.parametrize(("name", "verdict", "text"), GANGS)
-def test_a_gang_that_is_applied(ganger, name, verdict, text, order):
-    objects = [{**each, "status": {}} if each["kind"] == "Pod" else each for each in dump(name)]
+def test_why_explains_gangs_of_each_version_applied_in_any_order(ganger, name, verdict, text, order):
+    objects = [{**each, "status": {}} if each["kind"] == "Pod" else each for each in read_dump(name)]
     classes = of_kind(objects, "PriorityClass")
-    file = saved([*classes, *order([each for each in objects if each not in classes])])
+    file = write_dump([*classes, *order([each for each in objects if each not in classes])])
     assert ganger("apply", "-f", file).code == 0
     assert ganger("run", "--until-settled").code == 0
 
@@ -121,22 +121,22 @@ def test_a_gang_that_is_applied(ganger, name, verdict, text, order):
     assert ganger("replay").code == 0
 
 
-def test_the_groups_of_an_applied_workload_go_with_it(ganger):
-    ganger("apply", "-f", saved(dump("k135-below-minimum")))
+def test_deleting_an_applied_workload_deletes_its_podgroups(ganger):
+    ganger("apply", "-f", write_dump(read_dump("k135-below-minimum")))
     assert "train.workers" in ganger("get", "podgroups").out
     assert ganger("delete", "workload", "train").code == 0
     assert "train.workers" not in ganger("get", "podgroups").out
 
 
 def test_why_of_a_workload_explains_its_gang(ganger):
-    told = ganger("why", "workload/train", "-f", saved(dump("k135-lacks-gpus")))
+    told = ganger("why", "workload/train", "-f", write_dump(read_dump("k135-lacks-gpus")))
     assert (told.code, LACKS_A_GPU in told.out) == (1, True)
 
 
 @pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("name", ["k135-lacks-gpus", "k136-priority", "k138-counter-value-from"])
 def test_a_redacted_log_gives_the_same_answer(ganger, name):
-    ganger("log", "import", saved(dump(name)))
+    ganger("log", "import", write_dump(read_dump(name)))
     assert ganger("log", "export", "--redact", "redacted.jsonl").code == 0
     assert ganger("--cluster", "copy", "log", "import", "redacted.jsonl").code == 0
     pods = json.loads(ganger("--cluster", "copy", "get", "pods", "-A", "-o", "json").out)["items"]
@@ -153,7 +153,7 @@ def test_a_redacted_log_gives_the_same_answer(ganger, name):
 
 
 def test_each_replica_of_a_group_is_a_gang(folder):
-    objects = dump("k135-lacks-gpus")
+    objects = read_dump("k135-lacks-gpus")
     for pod, replica in zip(of_kind(objects, "Pod"), "aab", strict=False):
         pod["spec"]["workloadRef"]["podGroupReplicaKey"] = replica
     with observed(folder, added(*reversed(objects))) as cluster:
@@ -163,8 +163,8 @@ def test_each_replica_of_a_group_is_a_gang(folder):
 
 
 @pytest.mark.parametrize("kind", ["Pod", "Workload"])
-def test_an_observed_gang_ends_with_its_pods_or_its_workload(ganger, folder, kind):
-    objects = dump("k135-lacks-gpus")
+def test_observed_gang_is_deleted_with_its_pods_or_its_workload(ganger, folder, kind):
+    objects = read_dump("k135-lacks-gpus")
     lines = [{"type": "ADDED", "object": each} for each in objects]
     lines += [{"type": "DELETED", "object": each} for each in of_kind(objects, kind)]
     (folder / "watch.jsonl").write_text("\n".join(map(json.dumps, lines)))
@@ -175,54 +175,54 @@ def test_an_observed_gang_ends_with_its_pods_or_its_workload(ganger, folder, kin
 
 @pytest.mark.parametrize("order", [list, reversed])
 def test_a_group_without_a_priority_has_that_of_its_pods(folder, order):
-    with observed(folder, added(*order(dump("k136-priority")))) as cluster:
+    with observed(folder, added(*order(read_dump("k136-priority")))) as cluster:
         group = cluster.state.groups["default/train"]
         assert group.priority == 1000
         assert decode_state(encode_state(cluster.state)).groups[group.key] == group
 
 
 @pytest.mark.parametrize(("mode", "whole"), [("Pod", False), ("PodGroup", True)])
-def test_the_disruption_modes_of_1_36(folder, mode, whole):
-    objects = dump("k136-disruption-mode")
+def test_1_36_disruption_mode_podgroup_disrupts_the_whole_group(folder, mode, whole):
+    objects = read_dump("k136-disruption-mode")
     of_kind(objects, "PodGroup")[0]["spec"]["disruptionMode"] = mode
     with observed(folder, added(*objects)) as cluster:
         assert cluster.state.groups["default/train"].disrupted_whole is whole
 
 
-def test_the_minimum_of_an_alpha_group_cannot_be_lowered(ganger):
-    answer = why(ganger, "-f", saved(dump("k136-disruption-mode")))
+def test_why_does_not_suggest_lowering_min_count_of_an_alpha_podgroup(ganger):
+    answer = why(ganger, "-f", write_dump(read_dump("k136-disruption-mode")))
     assert [each["change"] for each in answer["wouldHelp"]] == ["add a node like n1"]
 
 
 @pytest.mark.parametrize("name", ["k138-composite", "k138-swap-and-pids", "k135-toleration-gt"])
-def test_apply_takes_what_newer_versions_have(ganger, name):
-    told = ganger("apply", "-f", saved(dump(name)))
+def test_apply_accepts_fields_of_other_versions_without_warning(ganger, name):
+    told = ganger("apply", "-f", write_dump(read_dump(name)))
     assert (told.code, "unknown field" in told.err) == (0, False)
 
 
-def test_swap_and_pids_are_not_requested(ganger):
-    ganger("apply", "-f", saved(dump("k138-swap-and-pids")))
+def test_swap_and_pids_resources_do_not_block_scheduling(ganger):
+    ganger("apply", "-f", write_dump(read_dump("k138-swap-and-pids")))
     ganger("run", "--until-settled")
     assert why(ganger)["verdict"] == "Scheduled"
 
 
-def test_a_slice_that_is_not_understood_leaves_the_answer_open(ganger):
-    answer = why(ganger, "-f", saved(dump("k138-counter-value-from")))
+def test_why_cannot_tell_if_a_resource_slice_is_not_understood(ganger):
+    answer = why(ganger, "-f", write_dump(read_dump("k138-counter-value-from")))
     assert answer["agrees"] is None
     assert answer["finding"].startswith("cannot tell: ")
     assert answer["finding"].endswith("ganger does not understand ResourceSlice b")
 
 
 @pytest.mark.parametrize(("own", "free"), [({}, "0.9"), ({"cpu": "5"}, "2.9")])
-def test_what_devices_take_of_a_node_counts_once(ganger, own, free):
-    objects = dump("k138-extra-resources")
+def test_node_cpu_used_by_dra_devices_is_counted_only_once(ganger, own, free):
+    objects = read_dump("k138-extra-resources")
     other = of_kind(objects, "Pod")[0]
     other["spec"]["resources"] = {"requests": own}
     other["status"]["extraNodeAllocatableResources"].insert(
         0, {"containerName": "c", "requests": {"cpu": "2"}}
     )
-    check(
-        why(ganger, "-f", saved(objects)),
+    assert_verdict(
+        why(ganger, "-f", write_dump(objects)),
         "Unschedulable",
         f"it requests 4 cpu, the best node has {free} free",
     )
@@ -236,8 +236,8 @@ def test_what_devices_take_of_a_node_counts_once(ganger, own, free):
         (("v1.37.2",), "2 Pods fit"),
     ],
 )
-def test_an_empty_label_is_no_domain_from_1_38_on(ganger, kubelets, finding):
-    file = saved(with_kubelets(dump("k138-empty-topology"), *kubelets))
+def test_empty_label_value_is_no_topology_domain_from_1_38_on(ganger, kubelets, finding):
+    file = write_dump(with_kubelets(read_dump("k138-empty-topology"), *kubelets))
     assert finding in why(ganger, "-f", file)["finding"]
 
 
@@ -253,11 +253,11 @@ def test_an_empty_label_is_no_domain_from_1_38_on(ganger, kubelets, finding):
         ("Gt", "high", False),
     ],
 )
-def test_a_toleration_compares_numbers(ganger, operator, taint, fits):
-    objects = dump("k135-toleration-gt")
+def test_gt_and_lt_tolerations_compare_taint_values_as_numbers(ganger, operator, taint, fits):
+    objects = read_dump("k135-toleration-gt")
     objects[0]["spec"]["taints"][0]["value"] = taint
     objects[1]["spec"]["tolerations"][0]["operator"] = operator
-    assert (why(ganger, "-f", saved(objects))["finding"] == "1 Pod fits on n1") is fits
+    assert (why(ganger, "-f", write_dump(objects))["finding"] == "1 Pod fits on n1") is fits
 
 
 @pytest.mark.parametrize(
@@ -270,13 +270,13 @@ def test_a_toleration_compares_numbers(ganger, operator, taint, fits):
         ("k138-empty-topology", ("v1.36.4",), "1.37 (the groups are of 1.37)"),
     ],
 )
-def test_the_note_names_the_rules(ganger, name, kubelets, words):
-    told = ganger("get", "nodes", "-f", saved(with_kubelets(dump(name), *kubelets)))
+def test_stderr_note_says_which_versions_rules_apply_and_why(ganger, name, kubelets, words):
+    told = ganger("get", "nodes", "-f", write_dump(with_kubelets(read_dump(name), *kubelets)))
     assert told.err.splitlines()[0].endswith(f"; rules of Kubernetes {words}")
 
 
 @pytest.mark.slow
-def test_a_record_follows_an_upgrade(ganger, folder):
+def test_recording_switches_rules_after_a_kubernetes_upgrade(ganger, folder):
     with serving("k138-empty-topology") as server:
         for version, finding in (("v1.37.2", "2 Pods fit"), ("v1.38.0", "no node has a value")):
             server.version = {"gitVersion": version}
@@ -288,7 +288,7 @@ def test_a_record_follows_an_upgrade(ganger, folder):
     assert ganger("log", "verify").code == 0
 
 
-def test_a_running_cluster_without_nodes_is_not_told_to_save_them(ganger, folder):
+def test_why_notes_that_a_running_cluster_has_no_nodes(ganger, folder):
     with ChangingApiServer().running() as server:
         server.kinds = [NAMESPACE, NODE, POD]
         server.put(POD, build.pod("a"))

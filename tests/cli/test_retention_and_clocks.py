@@ -29,7 +29,7 @@ def jumped(sqlite_store):
 
 
 @pytest.mark.parametrize("has_restarted", [False, True], ids=["during the jump", "after a restart"])
-def test_retention_removes_only_what_is_really_old(jumped, has_restarted):
+def test_retention_removes_only_really_old_events_after_a_clock_jump(jumped, has_restarted):
     cluster = Cluster.open(jumped.log.store, "default", clock=SystemClock()) if has_restarted else jumped
     cut, pruned = threading.Event(), cluster.log.position_at
     cluster.log.position_at = lambda at: cut.set() or pruned(at)
@@ -38,12 +38,12 @@ def test_retention_removes_only_what_is_really_old(jumped, has_restarted):
     assert cluster.log.begins_after() == 2
 
 
-def test_the_age_of_a_prune_counts_from_today(jumped, ganger, sqlite_path):
+def test_log_prune_age_counts_from_today_despite_a_clock_jump(jumped, ganger, sqlite_path):
     ganger.out("--store", str(sqlite_path), "log", "prune", "--before", "30d")
     assert jumped.log.begins_after() == 2
 
 
-def test_without_another_clock_one_line_tells_of_each_jump(jumped, caplog):
+def test_each_forward_clock_jump_is_logged_once(jumped, caplog):
     first, second = (each.message for each in caplog.get_records("setup"))
     assert "jumped forward by 35d" in first
     assert "jumped forward by 40d" in second

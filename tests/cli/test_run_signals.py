@@ -23,7 +23,9 @@ LINES = (1, 2, 3, 5, 8, 13, 21, 34, 55, 89, 144, 233, 377, 610, 987)
 
 @pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(("number", "code"), [(15, 0), (2, 130)], ids=["SIGTERM", "Ctrl-C"])
-def test_a_signal_ends_it_at_any_moment(number: int, code: int, sqlite_path: Path) -> None:
+def test_signal_at_any_moment_stops_run_cleanly_and_releases_the_lease(
+    number: int, code: int, sqlite_path: Path
+) -> None:
     store = open_store(str(sqlite_path), create=False)
     Cluster.open(store, "default", clock=SystemClock()).apply([node("n"), pod("waits", cpu="99")])
     tasks = [f"{number} {line} 0" for line in sample(LINES, every=3)] + [

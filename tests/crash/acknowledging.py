@@ -1,4 +1,4 @@
-"""A program that appends for ever and says which positions were acknowledged; somebody kills it."""
+"""A program that appends until it is killed, and prints each acknowledged position."""
 
 import sys
 

@@ -28,12 +28,12 @@ COPIED_ROWS = 100  # a step each
 
 
 def prepare(log: EventLog) -> None:
-    """What was acknowledged before."""
+    """Append the events that are acknowledged before the crash."""
     log.append(drafts(BEFORE), at=1)
 
 
 def batch_of(scenario: str) -> list[Draft]:
-    """What the scenario appends, as one batch or several."""
+    """Return the events that the scenario appends, as one batch or several."""
     return [*drafts(BULK if scenario == "bulk" else 3), draft("new", kind="GroupAttempted")]
 
 

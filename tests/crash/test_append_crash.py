@@ -59,18 +59,20 @@ def crasher(location: str) -> Iterator[Crasher]:
     ("scenario", "fewest_steps"),
     [("first", 10), ("small", 10), ("bulk", 12), ("group", 4), ("unlocked", 4), ("commit", 20)],
 )
-def test_killed_at_every_step(crasher: Crasher, scenario: str, fewest_steps: int) -> None:
+def test_append_killed_at_any_step_is_atomic_and_safe_to_retry(
+    crasher: Crasher, scenario: str, fewest_steps: int
+) -> None:
     step = 1
     while crasher.killed(f"s{step}", scenario, step):
-        check(crasher.location, f"s{step}", scenario)
+        assert_atomic_and_retry(crasher.location, f"s{step}", scenario)
         step += rounds(3, ci=1)
         assert step < MOST_STEPS
     assert step >= fewest_steps
-    check(crasher.location, f"s{step}", scenario, whole=True)
+    assert_atomic_and_retry(crasher.location, f"s{step}", scenario, whole=True)
 
 
-def check(location: str, stream: str, scenario: str, *, whole: bool = False) -> None:
-    """What a reopened store must hold; then do it again, as a client would that had no answer."""
+def assert_atomic_and_retry(location: str, stream: str, scenario: str, *, whole: bool = False) -> None:
+    """Assert that the reopened store has all of the batch or none; then retry as a client would."""
     store = open_store(location, create=False, durable=False)
     log = EventLog(store, stream)
     before = 0 if scenario == "first" else BEFORE
@@ -90,7 +92,9 @@ def check(location: str, stream: str, scenario: str, *, whole: bool = False) -> 
 
 @pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("acknowledged", rounds([7], ci=[1, 7, 40]))
-def test_killed_at_some_moment(location: str, acknowledged: int) -> None:
+def test_sigkill_loses_no_acknowledged_event_and_leaves_no_half_batch(
+    location: str, acknowledged: int
+) -> None:
     """Not between statements but anywhere; the process says what was acknowledged until it dies."""
     process = Forked([str(HERE / "acknowledging.py"), location, "default"], stdout=subprocess.PIPE, text=True)
     assert process.stdout is not None

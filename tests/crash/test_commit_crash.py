@@ -19,8 +19,8 @@ from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
 from support.commands.forking import Forked
-from support.objects.books import missed_retries
 from support.objects.build import VIRTUAL_START_US, Manifest, group, node, pod
+from support.objects.memory_clusters import missed_retries
 from support.suite.rounds import rounds
 
 pytestmark = pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork and SIGKILL")
@@ -72,8 +72,8 @@ def killer(location: str) -> Iterator[Killer]:
     killer.close()
 
 
-def begin(store: Store, stream: str) -> None:
-    """What was asked for before the worker started."""
+def apply_work(store: Store, stream: str) -> None:
+    """Apply the objects that exist before the worker starts."""
     uids = (f"00000000-0000-4000-8000-{number:012x}" for number in count(1))
     Cluster.open(store, stream, clock=VirtualClock(VIRTUAL_START_US), new_uid=lambda: next(uids)).apply(WORK)
 
@@ -83,7 +83,7 @@ def outcome(state: State) -> dict[str, tuple[str | None, str]]:
 
 
 def assert_whole(cluster: Cluster) -> None:
-    """What a killed worker has left: whole batches of whole gangs, in a log that holds."""
+    """Assert that a killed worker has left only whole batches of whole gangs."""
     bound: dict[int, dict[str, int]] = {}
     for stored in cluster.log.read():
         payload = EVENT_READER.decode_event(stored.type, stored.line).payload
@@ -113,9 +113,11 @@ def finish(store: Store, stream: str) -> dict[str, tuple[str | None, str]]:
 
 
 @pytest.mark.sampled(every=2)
-def test_killed_at_every_step(location: str, killer: Killer) -> None:
+def test_worker_killed_at_any_step_binds_no_partial_gang_and_is_resumed(
+    location: str, killer: Killer
+) -> None:
     store = open_store(location, create=False, durable=False)
-    begin(store, "undisturbed")
+    apply_work(store, "undisturbed")
     expected = finish(store, "undisturbed")
     assert expected == {
         **{f"default/a-{number}": ("n", "Succeeded") for number in range(2)},
@@ -125,7 +127,7 @@ def test_killed_at_every_step(location: str, killer: Killer) -> None:
     every = rounds(3 if store.url.get_backend_name() == "sqlite" else 7, ci=1)
     finished = set()  # with the same hash, the same log was left
     for step in count(1, every):
-        begin(store, f"s{step}")
+        apply_work(store, f"s{step}")
         killed = killer.killed(f"s{step}", step)
         log = EventLog(store, f"s{step}")
         head = log.head()
@@ -142,10 +144,10 @@ def test_killed_at_every_step(location: str, killer: Killer) -> None:
 
 
 @pytest.mark.sampled(every=2)
-def test_killed_again_and_again(location: str, killer: Killer) -> None:
+def test_repeatedly_killed_workers_eventually_bind_all_pods(location: str, killer: Killer) -> None:
     """Each worker gets a little further than the last and is killed, too; the work is done in the end."""
     store = open_store(location, create=False, durable=False)
-    begin(store, "s")
+    apply_work(store, "s")
     for kills in count():
         if not killer.killed("s", 8 * (kills + 1)):
             break

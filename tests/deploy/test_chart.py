@@ -93,12 +93,12 @@ def _pod(objects: dict[str, Any], component: str) -> Any:
         pytest.param({"mode": "recorder"}, POSTGRESQL, id="recorder"),
     ],
 )
-def test_it_renders_what_kustomize_does(values: Any, folder: Path) -> None:
+def test_chart_renders_the_same_objects_as_kustomize(values: Any, folder: Path) -> None:
     """But for the Namespace, in which helm keeps its release."""
     assert _rendered(values) == _by_name(each for each in kustomized(folder) if each["kind"] != "Namespace")
 
 
-def test_it_knows_this_version_and_its_policies() -> None:
+def test_chart_version_and_policy_schema_match_the_code() -> None:
     chart = yaml.safe_load((CHART / "Chart.yaml").read_text())
     assert (chart["version"], chart["appVersion"]) == (VERSION, VERSION)
     known = json.loads((CHART / "values.schema.json").read_text())["properties"]["policy"]["properties"]
@@ -106,7 +106,7 @@ def test_it_knows_this_version_and_its_policies() -> None:
     assert {"policy", *known} == dump_policy(GpuPolicy()).keys()
 
 
-def test_values_reach_the_objects() -> None:
+def test_helm_values_appear_in_the_rendered_objects() -> None:
     objects = _rendered(CHANGED, "ml")
     named = [each for one in objects.values() for each in (one["metadata"], *one.get("subjects", ()))]
     assert {each.get("namespace") for each in named} == {"ml", None}
@@ -141,11 +141,11 @@ def test_extras_are_added_to_every_container_pod_account_and_service(mode: str) 
     assert _rendered(values | EXTRAS) == expected
 
 
-def test_extras_may_be_null() -> None:
+def test_null_extra_values_render_the_same_as_defaults() -> None:
     assert _rendered(dict.fromkeys(EXTRAS)) == _rendered({})
 
 
-def test_the_scheduler_reads_its_settings_and_starts_again_for_others(tmp_path: Path) -> None:
+def test_policy_values_are_mounted_as_config_and_changes_restart_pods(tmp_path: Path) -> None:
     objects = _rendered({"policy": SETTINGS})
     pod = _pod(objects, "scheduler")
     (container,) = pod["spec"]["containers"]
@@ -160,7 +160,9 @@ def test_the_scheduler_reads_its_settings_and_starts_again_for_others(tmp_path: 
 
 @pytest.mark.parametrize("mode", ["scheduler", "recorder"])
 @pytest.mark.parametrize("kinds", [[], [ELASTIC_KIND]], ids=["none", "one"])
-def test_own_kinds_are_read_from_a_file_and_may_be_watched(tmp_path: Path, mode: str, kinds: Any) -> None:
+def test_custom_kinds_are_mounted_as_a_file_and_get_watch_permission(
+    tmp_path: Path, mode: str, kinds: Any
+) -> None:
     plain, objects = _rendered({"mode": mode}), _rendered({"mode": mode, "kinds": kinds})
     pod = _pod(objects, mode)
     (container,) = pod["spec"]["containers"]
@@ -175,7 +177,7 @@ def test_own_kinds_are_read_from_a_file_and_may_be_watched(tmp_path: Path, mode:
     assert objects[role]["rules"] == plain[role]["rules"] + [rule] * len(kinds)
 
 
-def test_a_scheduler_alone_with_a_secret_that_exists() -> None:
+def test_chart_renders_a_scheduler_without_server_using_an_existing_secret() -> None:
     values = {
         "server": {"enabled": False},
         "store": {"existingSecret": "db"},
@@ -194,7 +196,7 @@ def test_a_scheduler_alone_with_a_secret_that_exists() -> None:
 
 
 @pytest.mark.parametrize("mode", ["scheduler", "recorder"])
-def test_prometheus_gets_the_pods_and_the_rules(mode: str) -> None:
+def test_chart_renders_podmonitor_and_prometheusrule_when_enabled(mode: str) -> None:
     on = {"enabled": True, "labels": {"release": "prometheus"}}
     objects = _rendered({"mode": mode, "podMonitor": on, "alerts": on | {"serverURL": "https://page.test/"}})
     monitor, rules, pod = objects["PodMonitor/ganger"], objects["PrometheusRule/ganger"], _pod(objects, mode)
@@ -259,21 +261,23 @@ def test_prometheus_gets_the_pods_and_the_rules(mode: str) -> None:
         pytest.param({"serviceAccount": {"name": "mine"}}, ["serviceAccount", "name"], id="account name"),
     ],
 )
-def test_a_bad_value_is_named(values: Any, words: list[str]) -> None:
+def test_invalid_helm_value_fails_with_an_error_that_names_it(values: Any, words: list[str]) -> None:
     run = _helm("template", values)
     error = run.stderr.partition("Error:")[2]
     assert (run.returncode, [word for word in words if word not in error]) == (1, []), run.stderr
     assert "a%40b" not in run.stderr
 
 
-def test_a_clone_without_links_is_told(tmp_path: Path) -> None:
+def test_chart_fails_with_a_hint_in_a_clone_without_symlinks(tmp_path: Path) -> None:
     shutil.copytree(CHART, chart := tmp_path / "chart")
     (chart / "files/scheduler-role.yaml").write_text(str((CHART / "files/scheduler-role.yaml").readlink()))
     assert "use the chart in a clone with symbolic links" in _helm("template", {}, chart=chart).stderr
 
 
 @needs_assets
-def test_a_real_server_takes_a_recorder_and_then_a_scheduler(tmp_path: Path, monkeypatch) -> None:
+def test_chart_installs_as_recorder_and_upgrades_to_scheduler_on_real_server(
+    tmp_path: Path, monkeypatch
+) -> None:
     with shared_api_server(tmp_path) as server:
         monkeypatch.setenv("KUBECACHEDIR", str(tmp_path / "cache"))
         there = "--install", "--namespace=ganger", f"--kubeconfig={tmp_path / 'admin.kubeconfig'}"

@@ -24,7 +24,7 @@ from support.api_servers.scripted_api_server import write_kubeconfig
 from support.commands.deployed import REPO, SQLITE, VARIANTS, arguments, containers, grants, mount_certificate
 from support.commands.serving import TIMEOUT_S
 from support.running.tokens import bearer, write_tokens
-from support.stores.growing import wait_for
+from support.stores.waiting import wait_for
 
 INSTRUCTIONS = re.findall(
     r"^([A-Z]+) (.*)", (REPO / "deploy/Containerfile").read_text().replace("\\\n", ""), re.MULTILINE
@@ -33,7 +33,7 @@ LAST = dict(INSTRUCTIONS)
 CONTEXT = re.findall(r"^!(.*)", (REPO / ".dockerignore").read_text(), re.MULTILINE)
 
 
-def test_the_build_gets_every_folder_of_code() -> None:
+def test_docker_build_context_includes_every_symlinked_source_folder() -> None:
     assert {path.name for path in (REPO / "ganger").iterdir() if path.is_symlink()} <= set(CONTEXT)
 
 
@@ -113,7 +113,7 @@ def _grant_for(path: str, query: dict[str, str]) -> tuple[str, str, str]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("folder", VARIANTS, ids=lambda folder: folder.name)
-def test_the_containers_record_and_answer(
+def test_container_commands_record_a_cluster_and_serve_why_and_metrics(
     folder: Path, unprivileged: list[str], image: Path, tmp_path: Path
 ) -> None:
     """Both get an SQLite store: the socket of our PostgreSQL is closed to this user."""

@@ -39,7 +39,7 @@ def _parsed(words: list[str]) -> dict[str, Any]:
 
 
 @each_variant
-def test_arguments_ports_and_probes_agree(folder: Path, tmp_path: Path) -> None:
+def test_container_ports_and_probes_match_the_command_arguments(folder: Path, tmp_path: Path) -> None:
     mount_certificate(tmp_path)
     for _, container in containers(folder):
         given = _parsed(arguments(container, tmp_path))
@@ -55,7 +55,7 @@ def test_arguments_ports_and_probes_agree(folder: Path, tmp_path: Path) -> None:
 
 
 @each_variant
-def test_the_service_leads_to_a_protected_server(folder: Path, tmp_path: Path) -> None:
+def test_service_selects_a_read_only_server_with_auth_and_tls(folder: Path, tmp_path: Path) -> None:
     mount_certificate(tmp_path)
     selector = deployed("Service", folder)["ganger"]["spec"]["selector"].items()
     (server,) = [
@@ -91,7 +91,7 @@ def test_each_service_account_has_the_roles_of_its_command(folder: Path) -> None
 
 
 @each_variant
-def test_every_container_is_this_version_and_restricted(folder: Path) -> None:
+def test_containers_use_the_current_image_and_restricted_security_context(folder: Path) -> None:
     for pod, container in containers(folder):
         assert container["image"] == f"ganger:{VERSION}"
         assert (pod["spec"]["securityContext"] | container["securityContext"]).items() >= {
@@ -118,7 +118,7 @@ def test_two_schedulers_replace_the_recorder() -> None:
 
 
 @each_variant
-def test_the_overlay_of_the_docs_builds(folder: Path, tmp_path: Path) -> None:
+def test_documented_kustomize_overlay_builds_and_sets_the_image(folder: Path, tmp_path: Path) -> None:
     _write_overlay(OVERLAY, folder, tmp_path)
     assert {each["image"] for _, each in containers(tmp_path)} == {f"registry.example.com/ganger:{VERSION}"}
 
@@ -134,7 +134,9 @@ def test_the_patch_of_the_docs_gives_all_containers_the_restored_store(tmp_path:
     [(POSTGRESQL, ""), (SCHEDULER, ""), (SQLITE, OPENSHIFT)],
     ids=["deploy", "scheduler", "sqlite"],
 )
-def test_openshift_may_choose_the_user_and_the_group(folder: Path, patch: str, tmp_path: Path) -> None:
+def test_manifests_for_openshift_set_no_run_as_user_or_fs_group(
+    folder: Path, patch: str, tmp_path: Path
+) -> None:
     _write_overlay(OVERLAY + patch, folder, tmp_path)
     contexts = [each["securityContext"] for pod, one in containers(tmp_path) for each in (pod["spec"], one)]
     assert {key for each in contexts for key in each} & {"runAsNonRoot", "runAsUser", "fsGroup"} == {

@@ -16,11 +16,11 @@ from support.api_servers.recorder_resources import RESOURCES
 from support.commands.deployed import grants
 
 
-def test_the_recorder_may_list_and_watch_what_it_asks_for() -> None:
+def test_recorder_role_grants_exactly_list_and_watch_on_read_resources() -> None:
     assert grants("ganger-recorder") == {(verb, *each) for verb in ("list", "watch") for each in RESOURCES}
 
 
-def test_no_configuration_and_no_secret_is_read() -> None:
+def test_read_resources_include_no_configmaps_secrets_or_wildcard() -> None:
     assert not {"configmaps", "secrets", "*"} & {plural for _, plural in RESOURCES}
 
 
@@ -31,7 +31,9 @@ def test_no_configuration_and_no_secret_is_read() -> None:
         ("deploy/cli-role.yaml", "ganger-cli", "", "list, watch"),
     ],
 )
-def test_the_rules_follow_from_the_declarations(request, file, name, indent, verbs) -> None:
+def test_role_files_match_rules_generated_from_the_declared_resources(
+    request, file, name, indent, verbs
+) -> None:
     """`--rewrite-golden` writes them."""
     rules = ""
     for group, resources in groupby(RESOURCES, key=lambda each: each[0]):
@@ -65,10 +67,10 @@ def _grant_for(right: Right) -> tuple[str, ...]:
     return right.verb, right.group, f"{'*' if right.verb == 'get' else right.resource}/{right.subresource}"
 
 
-def test_the_roles_of_users_allow_every_question_and_nothing_else() -> None:
+def test_user_roles_grant_exactly_the_rights_of_read_only_routes() -> None:
     granted = grants("ganger-reader", "ganger-pages", "ganger-simulator", "ganger-metrics")
     assert granted == {_grant_for(right) for right in _rights_to_read()}
 
 
-def test_the_role_that_a_team_gets_everywhere_has_only_filtered_answers() -> None:
+def test_pages_role_grants_only_get_on_namespace_filtered_paths() -> None:
     assert grants("ganger-pages") == {("get", path) for path in READER_PATHS}

@@ -1,4 +1,4 @@
-"""The places that rivals leave in any order, held to brute force."""
+"""`min_places_left` is a lower bound on the Pods that fit, however rival Pods are placed."""
 
 from collections import Counter
 from itertools import product
@@ -32,7 +32,7 @@ def worst_case(request, nodes, rivals):
 
 @settings(max_examples=300)
 @given(amounts(1, 4), st.lists(amounts(0, 6), min_size=1, max_size=4), st.data())
-def test_no_placement_of_the_rivals_leaves_fewer_places(asked, rivals, data):
+def test_places_left_never_exceeds_brute_force_worst_case_of_rival_pods(asked, rivals, data):
     allowed = st.just(frozenset(rivals)) | st.frozensets(st.sampled_from(rivals))
     nodes = data.draw(st.lists(st.builds(FreeNode, amounts(1, 9), allowed), min_size=1, max_size=3))
     assert min_places_left(asked, Counter(nodes), Counter(rivals)) <= worst_case(asked, nodes, rivals)
@@ -47,5 +47,5 @@ def test_no_placement_of_the_rivals_leaves_fewer_places(asked, rivals, data):
         pytest.param(8, 4, {(1,): 3}, 1, id="small rivals that are spread"),
     ],
 )
-def test_the_bound_is_tight_on_nodes_of_eight_gpus(asked, nodes, rivals, left):
+def test_places_left_equals_exact_worst_case_on_eight_gpu_nodes(asked, nodes, rivals, left):
     assert min_places_left((asked,), {FreeNode((8,), frozenset(rivals)): nodes}, rivals) == left

@@ -7,7 +7,7 @@ from ganger.domain.job_life import JobLifecycle, JobState, job_state_of
 
 
 @given(st.lists(st.sampled_from(JobState), max_size=8))
-def test_each_time_is_that_of_the_first_move_to_its_stage_or_a_later_one(stages):
+def test_admitted_bound_and_started_times_record_first_reaching_the_stage(stages):
     life = JobLifecycle(0)
     for at, stage in enumerate(stages, 1):
         life.move_to(stage, at)
@@ -20,7 +20,7 @@ def test_each_time_is_that_of_the_first_move_to_its_stage_or_a_later_one(stages)
     assert sum(life.wait_durations(now=99)) == (life.started or life.ended or 99)
 
 
-def test_the_stage_follows_from_the_pods_that_a_job_needs():
+def test_job_stage_compares_bound_and_running_pods_with_its_minimum():
     counts = (1, 0), (2, 1), (2, 2)
     assert [job_state_of(2, *each) for each in counts] == [
         JobState.SCHEDULING,

@@ -1,4 +1,4 @@
-"""`make demo` holds: the real trace, the explanation, the chain, the report. Its log can be passed on."""
+"""`make demo` prints its trace, explanations and report. Its log can be exported and replayed."""
 
 import os
 import re
@@ -31,7 +31,7 @@ def ganger(folder: Path, store: str, *arguments: str) -> str:
 
 
 @pytest.mark.slow
-def test_the_demo_holds_and_its_log_can_be_passed_on(tmp_path: Path) -> None:
+def test_demo_prints_expected_output_and_its_redacted_export_replays(tmp_path: Path) -> None:
     done = run(tmp_path, "-m", "examples.demo")
     words = " ".join(done.stdout.split())
     assert "230 started of 230" in done.stdout
@@ -56,10 +56,10 @@ def test_the_demo_holds_and_its_log_can_be_passed_on(tmp_path: Path) -> None:
     assert "kalos-" in ganger(tmp_path, "demo.db", "queue", "--at", opens_at)
 
     assert ganger(tmp_path, "demo.db", "replay").splitlines()[-1].startswith("same: ")
-    _pass_on(tmp_path)
+    _check_redacted_export(tmp_path)
 
 
-def _pass_on(tmp_path: Path) -> None:
+def _check_redacted_export(tmp_path: Path) -> None:
     head = ganger(tmp_path, "demo.db", "log", "head").split()[0]
     ganger(tmp_path, "demo.db", "log", "export", "incident.jsonl.zst", "--redact")
     ganger(tmp_path, "elsewhere.db", "log", "import", "incident.jsonl.zst")

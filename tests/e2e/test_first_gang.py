@@ -15,7 +15,7 @@ from support.commands.forking import search_path
 from support.commands.serving import Server, serving
 from support.paths import REPO
 from support.running.api_world import BOOK, PODS
-from support.stores.growing import wait_for
+from support.stores.waiting import wait_for
 from support.suite.golden import GoldenBlock
 
 PAGE = REPO / "docs" / "first-gang.md"
@@ -42,7 +42,7 @@ def query(store: str, folder: Path) -> list[tuple[Any, ...]]:
 @pytest.mark.processes
 @pytest.mark.skipif(not (shutil.which("curl") and shutil.which("jq")), reason="it needs curl and jq")
 @pytest.mark.parametrize("database", ["sqlite", "postgres"])
-def test_the_page_shows_what_its_commands_print(
+def test_first_gang_doc_matches_output_of_its_commands_and_sql_queries(
     database: str, tmp_path: Path, golden_block: GoldenBlock, request: pytest.FixtureRequest
 ) -> None:
     store = "ganger.db" if database == "sqlite" else request.getfixturevalue("postgres_url")

@@ -73,7 +73,7 @@ def kubectl(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Kubectl]:
         yield Kubectl(tmp_path_factory.mktemp("client"), server)
 
 
-def test_a_raw_body_says_no_format(kubectl: Kubectl) -> None:
+def test_kubectl_raw_requests_are_accepted_without_content_type(kubectl: Kubectl) -> None:
     """Only this one client may leave it out."""
     place = "/api/v1/namespaces/default/pods"
     (kubectl.folder / "raw.json").write_text(json.dumps(pod("raw")))
@@ -82,7 +82,7 @@ def test_a_raw_body_says_no_format(kubectl: Kubectl) -> None:
     kubectl(f"delete --raw {place}/raw")
 
 
-def test_what_is_applied_is_bound_changed_and_gone(kubectl: Kubectl) -> None:
+def test_kubectl_apply_wait_watch_and_delete_work_for_a_gang(kubectl: Kubectl) -> None:
     kubectl.write("all.yaml", node("n1", cpu="4"), group("g", min_count=1), pod("p", cpu="1", group="g"))
     created = "node/n1 created\npodgroup.scheduling.k8s.io/g created\npod/p created"
     assert kubectl("apply -f all.yaml") == created
@@ -117,7 +117,7 @@ def test_what_is_applied_is_bound_changed_and_gone(kubectl: Kubectl) -> None:
 
 
 @pytest.mark.slow
-def test_commands_that_patch(kubectl: Kubectl) -> None:
+def test_kubectl_cordon_taint_edit_patch_and_replace_update_objects(kubectl: Kubectl) -> None:
     kubectl.write("m.yaml", node("m1"), pod("q"))
     kubectl("create -f m.yaml")
     assert kubectl("cordon m1") == "node/m1 cordoned"
@@ -151,7 +151,7 @@ def test_commands_that_patch(kubectl: Kubectl) -> None:
     assert kubectl("delete node m1") == 'node "m1" deleted'
 
 
-def test_another_cluster_by_its_prefix(kubectl: Kubectl) -> None:
+def test_kubectl_reaches_separate_cluster_through_url_prefix(kubectl: Kubectl) -> None:
     url = str(kubectl.server.client.base_url)
     kubectl.write("node.yaml", node("other"))
     kubectl.use(f"{url}/clusters/team")
@@ -163,7 +163,7 @@ def test_another_cluster_by_its_prefix(kubectl: Kubectl) -> None:
     assert kubectl("get nodes") == "No resources found"
 
 
-def test_commands_that_speak_protobuf(kubectl: Kubectl) -> None:
+def test_kubectl_create_and_drain_work_with_protobuf_requests(kubectl: Kubectl) -> None:
     assert kubectl("create namespace lab") == "namespace/lab created"
     assert kubectl("create priorityclass high --value=7") == "priorityclass.scheduling.k8s.io/high created"
     budget = "poddisruptionbudget.policy/b created"
@@ -176,7 +176,7 @@ def test_commands_that_speak_protobuf(kubectl: Kubectl) -> None:
 
 
 @pytest.mark.slow
-def test_volumes_and_devices(tmp_path: Path) -> None:
+def test_kubectl_applies_and_queries_volume_and_dra_objects(tmp_path: Path) -> None:
     with serving(tmp_path) as server:
         kubectl = Kubectl(tmp_path, server)
         kubectl(f"apply -f {FILE}")

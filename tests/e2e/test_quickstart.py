@@ -2,18 +2,18 @@
 
 import pytest
 
-from support.commands.walkthrough import Told, lacking, walk
+from support.commands.walkthrough import CommandResult, not_printed, run_page
 from support.paths import REPO
 
 
 @pytest.fixture(scope="module")
-def told(tmp_path_factory: pytest.TempPathFactory) -> list[Told]:
+def told(tmp_path_factory: pytest.TempPathFactory) -> list[CommandResult]:
     """Each command of the quickstart with its exit code and output, run one after the other."""
     page = REPO / "docs" / "quickstart.md"
-    return walk(page, tmp_path_factory.mktemp("quickstart"), "quickstart")
+    return run_page(page, tmp_path_factory.mktemp("quickstart"), "quickstart")
 
 
-def test_every_command_ends_as_the_text_says(told: list[Told]) -> None:
+def test_quickstart_commands_exit_with_documented_codes(told: list[CommandResult]) -> None:
     assert [(each.command.removeprefix("ganger "), each.code) for each in told] == [
         ("apply -f quickstart/nodes.yaml -f quickstart/tune.yaml -f quickstart/train.yaml", 0),
         ("run --until-settled --virtual-time", 0),
@@ -64,5 +64,7 @@ DETAILS = [
         pytest.param(19, ["same"], id="decided again"),
     ],
 )
-def test_the_output_says_what_the_text_says(told: list[Told], index: int, texts: list[str]) -> None:
-    assert lacking(told[index], *texts) == []
+def test_quickstart_command_output_contains_documented_phrases(
+    told: list[CommandResult], index: int, texts: list[str]
+) -> None:
+    assert not_printed(told[index], *texts) == []

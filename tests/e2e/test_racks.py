@@ -5,25 +5,25 @@ import re
 import pytest
 
 from examples.racks.nodes import nodes
-from support.commands.walkthrough import Told, lacking, walk
+from support.commands.walkthrough import CommandResult, not_printed, run_page
 from support.paths import REPO
 
 
 @pytest.fixture(scope="module")
-def told(tmp_path_factory: pytest.TempPathFactory) -> list[Told]:
+def told(tmp_path_factory: pytest.TempPathFactory) -> list[CommandResult]:
     page = REPO / "examples" / "racks" / "README.md"
-    return walk(page, tmp_path_factory.mktemp("racks"), "racks", "traces")
+    return run_page(page, tmp_path_factory.mktemp("racks"), "racks", "traces")
 
 
 @pytest.mark.slow
-def test_every_command_ends_as_the_text_says(told: list[Told]) -> None:
+def test_racks_example_commands_exit_with_documented_codes(told: list[CommandResult]) -> None:
     noes = [each.command for each in told if each.code != 0]
     assert noes == ["ganger why compositepodgroup/wide --level 2", "ganger why podgroup/wide-0-workers"]
     assert {each.code for each in told} == {0, 1}
 
 
 @pytest.mark.slow
-def test_each_replica_is_in_a_rack_of_its_own_below_one_switch(told: list[Told]) -> None:
+def test_each_replica_is_in_a_rack_of_its_own_below_one_switch(told: list[CommandResult]) -> None:
     labels = {each["metadata"]["name"]: each["metadata"]["labels"] for each in nodes()}
     (table,) = [each.output for each in told if each.command == "ganger get pods -o wide"]
     rows = [row.split() for row in table.splitlines()[1:]]
@@ -38,10 +38,12 @@ def test_each_replica_is_in_a_rack_of_its_own_below_one_switch(told: list[Told])
     assert len({each["example.com/pod"] for each in on.values()}) == 1
 
 
-def test_the_wide_one_is_asked_why(told: list[Told]) -> None:
+def test_why_of_too_wide_composite_names_child_group_resource_and_rack(told: list[CommandResult]) -> None:
     (why,) = [each for each in told if each.command == "ganger why compositepodgroup/wide --level 2"]
-    assert lacking(why, "CompositePodGroup default/wide", "3 created (2 needed), 3 ready, 0 running") == []
+    assert (
+        not_printed(why, "CompositePodGroup default/wide", "3 created (2 needed), 3 ready, 0 running") == []
+    )
     leaf, resource, domain = r"wide-\d-workers", r"90 cpu", r"rack P\d+-S\d+"
     assert [what for what in (leaf, resource, domain) if not re.search(what, why.output)] == []
     (of_leaf,) = [each for each in told if each.command == "ganger why podgroup/wide-0-workers"]
-    assert lacking(of_leaf, "wide-0-workers") == []
+    assert not_printed(of_leaf, "wide-0-workers") == []

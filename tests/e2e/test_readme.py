@@ -31,21 +31,23 @@ def run(script: str, folder: Path) -> subprocess.CompletedProcess[str]:
 
 
 @pytest.mark.parametrize("line", sample(SHOWN, every=3), ids=lambda line: line.split()[2])
-def test_it_shows_what_a_command_prints(line: str, tmp_path: Path, golden_block: GoldenBlock) -> None:
+def test_readme_output_blocks_match_actual_command_output(
+    line: str, tmp_path: Path, golden_block: GoldenBlock
+) -> None:
     done = run(line.removeprefix("$ "), tmp_path)
 
     assert done.returncode == (1 if " why " in line else 0), done.stderr
     golden_block(README, line, done.stdout)
 
 
-def test_the_manual_shows_what_a_comparison_of_quotas_prints(tmp_path, golden_block) -> None:
+def test_plan_doc_matches_output_of_ganger_plan_on_quota_example(tmp_path, golden_block) -> None:
     page = REPO / "docs" / "plan.md"
     (line,) = re.findall(r"\$ ganger plan examples/quotas .*", page.read_text(encoding="utf-8"))
 
     golden_block(page, line, run(line.removeprefix("$ "), tmp_path).stdout)
 
 
-def test_the_audit_has_the_attempts(tmp_path: Path) -> None:
+def test_readme_audit_snippet_prints_history_with_scheduling_attempt(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = str(free.getsockname()[1])
     # A fork would not get the signal that the shell sends to its stand-in.
@@ -61,7 +63,7 @@ def test_the_audit_has_the_attempts(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_the_state_machine_passes(tmp_path: Path) -> None:
+def test_readme_stateful_test_command_runs_and_passes(tmp_path: Path) -> None:
     """The environment of the tests stands in for the one that the first line installs."""
     _, test = STATEFUL.splitlines()
     (tmp_path / ".testing").symlink_to(sys.prefix)
@@ -71,6 +73,6 @@ def test_the_state_machine_passes(tmp_path: Path) -> None:
     assert re.fullmatch(r"passed: \d+ clusters, [1-9]\d* events\n", done.stdout), done.stderr
 
 
-def test_it_is_short_and_begins_with_its_commands() -> None:
+def test_readme_has_at_most_1000_words_and_opens_with_setup_commands() -> None:
     assert len(TEXT.split()) <= 1000
     assert all(line in TEXT.partition("\n## ")[0] for line in SET_UP.splitlines())

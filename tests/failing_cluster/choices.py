@@ -11,7 +11,7 @@ from math import inf
 from failing_cluster.job_records import JobRecord, JobRecords
 from failing_cluster.objects import HOUR, Objects, Pod
 from failing_cluster.refusals import Refusals
-from failing_cluster.reservations import SLACK, Reservations, Rule, Share, against, places
+from failing_cluster.reservations import SLACK, Reservations, Rule, Share, pods_that_fit, shares_against
 from failing_cluster.safety import Turn, Violation
 from ganger.domain.kube.policy import FAIR, GpuPolicy
 
@@ -91,7 +91,7 @@ class ChoiceJudge:
         """Fail if the new `pods` of `job` leave too little of the capacity that is `owed` to other jobs."""
         own_nodes = {each.node for each in shares if each.job is job}
         for node in sorted({pod.node for pod in pods} - own_nodes):
-            there = [each for each in against(job, owed) if each.node == node]
+            there = [each for each in shares_against(job, owed) if each.node == node]
             if any(
                 each.rule is Rule.HOLD and self._may_pass_hold(job, each.job, own_nodes) for each in there
             ):
@@ -109,7 +109,7 @@ class ChoiceJudge:
         refusals, now = self._refusals.by_job.get(job.key, {}), self._objects.now
         recent = {node for node, each in refusals.items() if each.is_rejection and now < each.at + HOUR}
         again = [pod for pod in pods if pod.node in recent and not self._has_admitted(pod.node, job)]
-        if again and self._places(job, pods if job.is_gang else again, shares) >= (
+        if again and self._fitting_pods(job, pods if job.is_gang else again, shares) >= (
             len(pods) if job.is_gang else 1
         ):
             raise Violation(REFUSING_NODE, f"{again[0].key} on {again[0].node}, although it fits elsewhere")
@@ -127,7 +127,7 @@ class ChoiceJudge:
             if self._reservations.nominated_nodes(other):  # a preemptor backs off, and keeps its nodes
                 continue
             reason = self._reason_to_be_ahead(other, job, shares)
-            if reason and self._places(other, pods, shares) >= other.needed:
+            if reason and self._fitting_pods(other, pods, shares) >= other.needed:
                 raise Violation(OUT_OF_TURN, f"{job.key} passes {other.key}, which {reason}")
 
     def _reason_to_be_ahead(self, other: JobRecord, job: JobRecord, shares: Sequence[Share]) -> str | None:
@@ -165,11 +165,11 @@ class ChoiceJudge:
         jobs = (job for job in self._jobs if job.namespace == namespace)
         return sum(pod.gpus for job in jobs for pod in job.bound if pod.node in nodes)
 
-    def _places(self, job: JobRecord, without: Sequence[Pod], shares: Sequence[Share]) -> int:
+    def _fitting_pods(self, job: JobRecord, without: Sequence[Pod], shares: Sequence[Share]) -> int:
         """Return how many Pods of `job` would fit on its good nodes `without` some Pods."""
         gone = {pod.key for pod in without}
         free = self._reservations.free_gpus(self._refusals.good_nodes(job), lambda pod: pod.key not in gone)
-        return places(free, job, against(job, shares))
+        return pods_that_fit(free, job, shares_against(job, shares))
 
     def _judge_victims(self, job: JobRecord, victims: Sequence[Pod], shares: Sequence[Share]) -> None:
         """Fail if the nominated Pods of `job` would fit although a victim ran on, or within the budgets."""
@@ -185,17 +185,17 @@ class ChoiceJudge:
         lower = [pod for pod in self._objects.on_nodes() if pod.priority < job.priority]
         ending = [pod for pod in lower if pod.grace_end is not None and not self._jobs.is_stuck(pod)]
         # Single Pods choose their victims one after the other, so only all victims together can be needless.
-        for unit in self._units(victims) if job.is_gang or wanted == 1 else [victims]:
+        for unit in self._victim_units(victims) if job.is_gang or wanted == 1 else [victims]:
             spared = {pod.key for pod in unit}
-            if self._places(job, [pod for pod in ending if pod.key not in spared], shares) >= wanted:
+            if self._fitting_pods(job, [pod for pod in ending if pod.key not in spared], shares) >= wanted:
                 raise Violation(NEEDLESS_VICTIM, f"{job.key} fits beside {', '.join(sorted(spared))}")
         allowed = self._objects.allowed_disruptions
         broken = [key for key, count in Counter(pod.job for pod in victims).items() if count > allowed(key)]
         unprotected = [pod for pod in lower if allowed(pod.job) == inf and not self._jobs.is_stuck(pod)]
-        if broken and wanted == 1 and self._places(job, unprotected, shares) > 0:
+        if broken and wanted == 1 and self._fitting_pods(job, unprotected, shares) > 0:
             raise Violation(BROKEN_BUDGET, f"{job.key} evicts Pods of {broken[0]}")
 
-    def _units(self, victims: Sequence[Pod]) -> list[list[Pod]]:
+    def _victim_units(self, victims: Sequence[Pod]) -> list[list[Pod]]:
         """Return the sets of `victims` that could be spared: a Pod, or a gang that is evicted entirely."""
         units = defaultdict(list)
         for pod in victims:

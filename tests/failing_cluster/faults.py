@@ -7,7 +7,7 @@ from random import Random
 from failing_cluster.cluster import FailingCluster
 from failing_cluster.jobs import Job
 from failing_cluster.kubelets import Fault
-from failing_cluster.load import Scenario, moments, whole_seconds
+from failing_cluster.load import Scenario, random_times, whole_seconds
 from failing_cluster.objects import HOUR, MINUTE
 
 
@@ -33,10 +33,12 @@ class Faults:
             (self._suspend_a_job, 8 * HOUR),
             (self._cluster.world.restart, 30 * HOUR),
         ):
-            for at in moments(self._random, mean_gap):
+            for at in random_times(self._random, mean_gap):
                 self._cluster.plan(self._cluster.objects.now + at, action)
 
-    def _later(self, shortest: int, longest: int, action: Callable[..., object], *arguments: object) -> None:
+    def _plan_later(
+        self, shortest: int, longest: int, action: Callable[..., object], *arguments: object
+    ) -> None:
         delay = whole_seconds(self._random.uniform(shortest, longest))
         self._cluster.plan(self._cluster.objects.now + delay, partial(action, *arguments))
 
@@ -49,7 +51,7 @@ class Faults:
     def _break_a_node(self) -> None:
         if name := self._intact_node():
             self._kubelets.break_node(name, self._random.choice(self._kinds))
-            self._later(HOUR, 12 * HOUR, self._repair, name)
+            self._plan_later(HOUR, 12 * HOUR, self._repair, name)
 
     def _repair(self, name: str) -> None:
         self._kubelets.repair(name)
@@ -62,16 +64,16 @@ class Faults:
 
     def _drain(self, name: str) -> None:
         self._kubelets.drain(name)
-        self._later(MINUTE, self._random.choice([5, 90]) * MINUTE, self._kubelets.uncordon, name)
+        self._plan_later(MINUTE, self._random.choice([5, 90]) * MINUTE, self._kubelets.uncordon, name)
 
     def _replace_a_node(self) -> None:
         if name := self._intact_node():
             self._kubelets.delete_node(name)
-            self._later(MINUTE, 20 * MINUTE, self._kubelets.add_node)
+            self._plan_later(MINUTE, 20 * MINUTE, self._kubelets.add_node)
 
     def _lend_a_node(self) -> None:
         self._kubelets.add_node()
-        self._later(HOUR, 6 * HOUR, self._remove_a_node)
+        self._plan_later(HOUR, 6 * HOUR, self._remove_a_node)
 
     def _remove_a_node(self) -> None:
         if name := self._intact_node():
@@ -87,7 +89,7 @@ class Faults:
     def _suspend_a_job(self) -> None:
         if jobs := [job for job in self._jobs.jobs.values() if not (job.is_service or job.is_suspended)]:
             self._jobs.suspend(job := self._random.choice(jobs))
-            self._later(MINUTE, 2 * HOUR, self._resume, job)
+            self._plan_later(MINUTE, 2 * HOUR, self._resume, job)
 
     def _resume(self, job: Job) -> None:
         if job.key in self._jobs.jobs:

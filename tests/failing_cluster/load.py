@@ -56,7 +56,8 @@ def arrivals(scenario: Scenario, random: Random) -> Iterator[tuple[int, Job]]:
         yield at, job
         gap = job.size * job.gpus * job.work / (scenario.use * scenario.nodes * GPUS_OF_A_NODE)
         at += whole_seconds(random.expovariate(1 / gap))
-    for at in moments(random, 24 * HOUR):  # one team submits several times what the cluster can run at once
+    # One team submits several times what the cluster can run at once.
+    for at in random_times(random, 24 * HOUR):
         team = random.choice(TEAMS)
         for _ in range(scenario.nodes * 3):
             yield at, Job(team, next(names), 1, GPUS_OF_A_NODE, None, 0, _work(random))
@@ -65,7 +66,7 @@ def arrivals(scenario: Scenario, random: Random) -> Iterator[tuple[int, Job]]:
             broken = Job(random.choice(TEAMS), next(names), size, GPUS_OF_A_NODE, size, URGENT, HOUR)
             broken.crashes_after = random.choice(_CRASH_TIMES)
             yield at + 5 * MINUTE, broken
-    for at in moments(random, 16 * HOUR):  # before a deadline, urgent jobs want all nodes
+    for at in random_times(random, 16 * HOUR):  # before a deadline, urgent jobs want all nodes
         team, work = random.choice(TEAMS), _work(random)
         for number in range(scenario.nodes + 1):
             yield at + number * MINUTE, Job(team, next(names), 1, GPUS_OF_A_NODE, None, URGENT, work)
@@ -73,7 +74,7 @@ def arrivals(scenario: Scenario, random: Random) -> Iterator[tuple[int, Job]]:
             yield at, Job(random.choice(TEAMS), next(names), 1, random.choice([1, 4]), None, 0, _work(random))
 
 
-def moments(random: Random, mean_gap: int) -> Iterator[int]:
+def random_times(random: Random, mean_gap: int) -> Iterator[int]:
     """Yield a random time in each span of `mean_gap`. So all runs have about the same cost."""
     for begin in range(0, RUN_END, mean_gap):
         yield begin + whole_seconds(random.uniform(0, mean_gap))

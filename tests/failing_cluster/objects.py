@@ -16,7 +16,7 @@ MINUTE = 60 * SECOND
 HOUR = 60 * MINUTE
 DAY = 24 * HOUR
 LONG_RUN = 10 * MINUTE
-"""Only a run of this length earns a job another hour in its place, or pays for an eviction."""
+"""Only a run of this length earns a job another hour in its place, or justifies an eviction."""
 SERVICE_NAME = "app"
 
 

@@ -21,7 +21,7 @@ from failing_cluster.kubelets import Kubelets
 from failing_cluster.load import LONGEST_RUN, TEAMS
 from failing_cluster.objects import MINUTE, Objects, Pod
 from failing_cluster.refusals import LONGEST_RETRY, Refusals
-from failing_cluster.reservations import SLACK, Reservations, Rule, Share, against, places
+from failing_cluster.reservations import SLACK, Reservations, Rule, Share, pods_that_fit, shares_against
 from failing_cluster.safety import SafetyJudge, Violation
 from ganger.domain.kube.policy import GpuPolicy
 
@@ -68,7 +68,7 @@ class ProgressJudge:
     def judge(self) -> None:
         """Call this at each time at which something has changed, once the cluster has settled."""
         now, before, self._promises = self._objects.now, self._promises, {}
-        for name, job, bound in self._due():
+        for name, job, bound in self._current_promises():
             key = name, job.key, self._bindings_of_equals(job) if name == TEAMS_TURN else job.bindings
             self.made[name] += key not in before
             promise = self._promises[key] = before.get(key) or _Promise(now, now + bound)
@@ -91,7 +91,7 @@ class ProgressJudge:
             times += (overdue - self._jobs.least_wait(job) for job in self._jobs if job.waits_whole)
         return [at for at in times if at is not None and at > self._objects.now]
 
-    def _due(self) -> Iterator[tuple[str, JobRecord, int]]:
+    def _current_promises(self) -> Iterator[tuple[str, JobRecord, int]]:
         """Yield the promises whose conditions hold now, each with its job and its bound."""
         reservations, shares = self._reservations, self._reservations.shares()
         holders = [self._jobs.by_key[key] for key in reservations.holds]
@@ -102,7 +102,7 @@ class ProgressJudge:
         teams = set()
         for job in waiting:
             retry = LONGEST_RETRY * self._refusals.backs_off(job)
-            reserved = against(job, shares)
+            reserved = shares_against(job, shares)
             if nominated := reservations.nominated_nodes(job):
                 beside_stuck = reservations.free_gpus(
                     set(nominated) & self._objects.nodes().keys(), self._jobs.is_stuck
@@ -133,14 +133,15 @@ class ProgressJudge:
     def _fits_free_capacity(self, job: JobRecord, reserved: Sequence[Share]) -> bool:
         has_other_nodes = job.key in self._reservations.holds or self._reservations.nominated_nodes(job)
         nodes = self._refusals.good_nodes(job, with_retries=not has_other_nodes)
-        return places(self._reservations.free_gpus(nodes), job, reserved) >= job.needed
+        return pods_that_fit(self._reservations.free_gpus(nodes), job, reserved) >= job.needed
 
     def _fits_by_preemption(self, job: JobRecord, reserved: Sequence[Share]) -> bool:
         def stays(pod: Pod) -> bool:
             return pod.priority >= job.priority or self._jobs.is_stuck(pod)
 
         return (
-            places(self._reservations.free_gpus(self._sound_nodes(job), stays), job, reserved) >= job.needed
+            pods_that_fit(self._reservations.free_gpus(self._fault_free_nodes(job), stays), job, reserved)
+            >= job.needed
         )
 
     def _fits_when_peers_end(self, job: JobRecord, reserved: Sequence[Share]) -> bool:
@@ -153,7 +154,10 @@ class ProgressJudge:
         higher = [each for each in reserved if each.job.priority > job.priority]
         if any(each.rule is Rule.HOLD for each in higher):  # only one job can hold nodes of this pool
             return False
-        return places(self._reservations.free_gpus(self._sound_nodes(job), stays), job, higher) >= job.needed
+        return (
+            pods_that_fit(self._reservations.free_gpus(self._fault_free_nodes(job), stays), job, higher)
+            >= job.needed
+        )
 
-    def _sound_nodes(self, job: JobRecord) -> list[str]:
+    def _fault_free_nodes(self, job: JobRecord) -> list[str]:
         return [node for node in self._refusals.good_nodes(job) if node not in self._kubelets.faults]

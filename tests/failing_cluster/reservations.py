@@ -48,7 +48,7 @@ class Hold(NamedTuple):
     nodes: tuple[str, ...]
 
 
-def places(free: dict[str, int], job: JobRecord, reserved: Iterable[Share]) -> int:
+def pods_that_fit(free: dict[str, int], job: JobRecord, reserved: Iterable[Share]) -> int:
     """Return how many Pods of `job` fit on the `free` GPUs, wherever the shares without a node are."""
     free, anywhere = dict(free), 0
     for share in reserved:
@@ -59,7 +59,7 @@ def places(free: dict[str, int], job: JobRecord, reserved: Iterable[Share]) -> i
     return sum(max(gpus, 0) // job.gpus for gpus in free.values()) - anywhere
 
 
-def against(job: JobRecord, shares: Iterable[Share]) -> list[Share]:
+def shares_against(job: JobRecord, shares: Iterable[Share]) -> list[Share]:
     """Return the `shares` that `job` must respect. Single Pods respect those of their siblings, too."""
     return [
         each
@@ -264,13 +264,13 @@ class Reservations:
         if after is None or wait < after or self._is_paused(job):
             return False
         free = self.free_gpus(self._refusals.good_nodes(job), lambda pod: pod.priority >= job.priority)
-        taken = [each for each in against(job, shares) if each.rule is not Rule.HOLD]
+        taken = [each for each in shares_against(job, shares) if each.rule is not Rule.HOLD]
         for share in taken:
             if share.node in free:
                 free[share.node] -= share.job.gpus
         lengths = sorted(
             length for node, gpus in free.items() for length in self._times_until_free(job, node, gpus, 1)
-        )[job.needed - 1 - places({}, job, taken) :]
+        )[job.needed - 1 - pods_that_fit({}, job, taken) :]
         return bool(lengths) and self._policy.hold_factor * lengths[0] <= wait
 
     def _is_paused(self, job: JobRecord) -> bool:

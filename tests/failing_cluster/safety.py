@@ -24,7 +24,7 @@ class Turn(NamedTuple):
     """By the job of their preemptor, as they were before their deletion."""
 
 
-class _Unpaid(NamedTuple):
+class _FutileEvictions(NamedTuple):
     """A job has evicted so many `times`, last `at`. It has lost the capacity at `lost_after`, or later."""
 
     times: int
@@ -41,7 +41,7 @@ class SafetyJudge:
         self._objects, self._server = objects, objects.server
         self._dry_runs: dict[str, str] = {}
         """The node of the last dry run that each pending Pod has passed, the newest dry run last."""
-        self._unpaid: dict[str, _Unpaid] = {}
+        self._unpaid: dict[str, _FutileEvictions] = {}
         """By job: its evictions since a long run, or since a victim did not stop."""
         self._refused: set[str] = set()
         self._victims: dict[str, str] = {}
@@ -143,13 +143,13 @@ class SafetyJudge:
 
     def _judge_pause(self, job: str, cleared_at: int) -> None:
         """After each eviction in vain, a job pauses twice as long, from a minute up to a day."""
-        now, before = self._objects.now, self._unpaid.get(job, _Unpaid(0, -1, 0, 0))
+        now, before = self._objects.now, self._unpaid.get(job, _FutileEvictions(0, -1, 0, 0))
         if before.at == now:
             self._unpaid[job] = before._replace(cleared_at=min(before.cleared_at, cleared_at))
             return
         active = [pod for pod in self._objects.by_job()[job] if pod.is_active]
         if before.is_bound_in_part and any(pod.node for pod in active):
-            self._unpaid[job] = _Unpaid(before.times, now, cleared_at, now)
+            self._unpaid[job] = _FutileEvictions(before.times, now, cleared_at, now)
             return
         in_vain = before.times - (len(active) - active[0].minimum)  # further Pods need victims of their own
         if in_vain > 0 and now - before.lost_after < min(MINUTE << (in_vain - 1), DAY):
@@ -157,5 +157,5 @@ class SafetyJudge:
                 f"{job} pauses for {(now - before.lost_after) / MINUTE:.1f} minutes after {in_vain} in vain"
             )
             raise Violation("evictions do not die down", details)
-        self._unpaid[job] = _Unpaid(before.times + 1, now, cleared_at, now)
+        self._unpaid[job] = _FutileEvictions(before.times + 1, now, cleared_at, now)
         self.evictions_since_run[job] += 1

@@ -19,7 +19,7 @@ def cluster_of(sqlite_store):
     return lambda nodes, **policy: StagedFailures(EventLog(sqlite_store, "failing"), nodes, **policy)
 
 
-def test_a_waiting_higher_priority_does_not_excuse_an_empty_node(cluster_of, monkeypatch):
+def test_judge_flags_idle_node_even_if_a_higher_priority_job_waits_too(cluster_of, monkeypatch):
     cluster = cluster_of(1).submit("red/too-large", 2, priority=100)
     monkeypatch.setattr(gpu_policy, "next_decision", lambda *_, **__: None)
     monkeypatch.setattr(cluster.world, "next_due", lambda: None)
@@ -27,7 +27,7 @@ def test_a_waiting_higher_priority_does_not_excuse_an_empty_node(cluster_of, mon
         cluster.submit("blue/small", gpus=1).run(60)
 
 
-def test_an_evicted_gang_may_idle_its_other_nodes_for_only_an_hour(cluster_of, monkeypatch):
+def test_judge_flags_nodes_kept_idle_over_an_hour_for_evicted_gang(cluster_of, monkeypatch):
     monkeypatch.setattr(job_records, "RETURN_US", 2 * HOUR)
     cluster = cluster_of(2).submit("red/train", 2, grace_s=5).run(3600)
     cluster.submit("blue/endless", gpus=1, priority=100).submit("green/other").run(3600)
@@ -35,14 +35,14 @@ def test_an_evicted_gang_may_idle_its_other_nodes_for_only_an_hour(cluster_of, m
         cluster.run(60)
 
 
-def test_short_runs_may_not_earn_a_gang_further_hours(cluster_of, monkeypatch):
+def test_judge_flags_crash_looping_gang_keeping_nodes_over_an_hour(cluster_of, monkeypatch):
     monkeypatch.setattr(job_records, "PROPER_RUN_US", 0)
     cluster = cluster_of(2).submit("red/broken", 2, crashes_after=MINUTE).submit("blue/small", gpus=1)
     with pytest.raises(Violation, match=f"{FREE_CAPACITY}: blue/small"):
         cluster.run(80 * 60)
 
 
-def test_an_evicted_sweep_may_not_pass_a_team_with_fewer_gpus(cluster_of, monkeypatch):
+def test_judge_flags_evicted_job_passing_namespace_with_fewer_gpus(cluster_of, monkeypatch):
     monkeypatch.setattr(order, "namespaces_compete", lambda _: False)
     cluster = cluster_of(2)
     cluster.jobs.submit(Job("red", "sweep", 2, 8, None, 0, DAY))
@@ -51,14 +51,14 @@ def test_an_evicted_sweep_may_not_pass_a_team_with_fewer_gpus(cluster_of, monkey
         cluster.delete("green/urgent").run(60)
 
 
-def test_a_hold_must_be_earned(cluster_of, monkeypatch):
+def test_judge_flags_node_hold_by_gang_that_has_not_waited_enough(cluster_of, monkeypatch):
     monkeypatch.setattr(holds._HoldReview, "_has_enough_credit", lambda *_: True)
     cluster = cluster_of(2, hold_after_us=MINUTE).submit("red/old", gpus=1).run(3600)
     with pytest.raises(Violation, match=UNEARNED_HOLD):
         cluster.submit("blue/big", 2).run(300)
 
 
-def test_a_hold_must_keep_other_jobs_out(cluster_of, monkeypatch):
+def test_judge_flags_job_bound_to_node_held_for_another_gang(cluster_of, monkeypatch):
     monkeypatch.setattr(reservations, "is_exempt_from_hold", lambda *_: True)
     cluster = cluster_of(2, hold_after_us=MINUTE, hold_factor_millionths=0)
     cluster.submit("red/old", gpus=1).submit("blue/big", 2).run(300)
@@ -66,7 +66,7 @@ def test_a_hold_must_keep_other_jobs_out(cluster_of, monkeypatch):
         cluster.submit("green/small")
 
 
-def test_a_victim_must_be_needed(cluster_of, monkeypatch):
+def test_judge_flags_eviction_of_unnecessary_victim(cluster_of, monkeypatch):
     cluster = cluster_of(1).submit("red/first", gpus=4).submit("red/second", gpus=4)
     settle = cluster.world.settle
 

@@ -5,7 +5,7 @@ import pytest
 from failing_cluster.jobs import Job
 from failing_cluster.kubelets import Fault
 from failing_cluster.objects import DAY, HOUR, MINUTE
-from failing_cluster.test_situations import cluster_of  # noqa: F401
+from failing_cluster.test_failure_scenarios import cluster_of  # noqa: F401
 from ganger.domain.describing.next_try import _describe_order_reason
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND, rfc3339
@@ -37,15 +37,15 @@ def crash(cluster, job):
     cluster.run(0)
 
 
-def said(cluster, job):
+def summaries(cluster, job):
     case = Case(cluster.world.cluster, cluster.world.state, cluster.objects.now, Ref.parse(f"Job/{job.key}"))
     return [each.summary[0] for each in findings_of(case)]
 
 
-def test_five_ranks_crash_together_and_run_again_after_their_backoff(cluster):
+def test_crashed_gang_keeps_its_nodes_and_restarts_after_job_backoff(cluster):
     crash(cluster, cluster.train)
     end = rfc3339(cluster.objects.now + 160 * SECOND)
-    assert f"its nodes are kept until {end}, when the Job controller replaces its Pods" in said(
+    assert f"its nodes are kept until {end}, when the Job controller replaces its Pods" in summaries(
         cluster, cluster.train
     )
     assert decode_state(encode_state(cluster.world.state)).gpu.jobs == cluster.world.state.gpu.jobs
@@ -53,7 +53,7 @@ def test_five_ranks_crash_together_and_run_again_after_their_backoff(cluster):
     assert (runs(cluster, cluster.train), runs(cluster, cluster.small)) == (True, False)
 
 
-def test_room_is_free_two_minutes_after_a_backoff_that_brings_no_pods(cluster):
+def test_kept_nodes_are_freed_two_minutes_after_backoff_without_new_pods(cluster):
     cluster.train.failures = 10  # so the Job controller waits for longer than its Pods and its status tell
     cluster.jobs.fail(cluster.jobs.working(cluster.train))
     cluster.train.is_suspended = True  # and then it is down
@@ -63,7 +63,7 @@ def test_room_is_free_two_minutes_after_a_backoff_that_brings_no_pods(cluster):
     assert runs(cluster, cluster.small)
 
 
-def test_a_suspension_frees_the_room_and_ends_the_record(cluster):
+def test_suspending_crashed_job_frees_its_nodes_and_drops_its_record(cluster):
     crash(cluster, cluster.train)
     cluster.jobs.suspend(cluster.train)
     cluster.run(0)
@@ -72,7 +72,7 @@ def test_a_suspension_frees_the_room_and_ends_the_record(cluster):
 
 
 @pytest.mark.parametrize("is_replaced", [False, True], ids=["a drained node", "a spot node"])
-def test_a_gang_keeps_its_other_nodes_while_one_is_away(cluster, is_replaced):
+def test_gang_keeps_its_other_nodes_while_one_is_drained_or_deleted(cluster, is_replaced):
     (cluster.kubelets.delete_node if is_replaced else cluster.kubelets.drain)("n0")
     cluster.run(2 * MINUTE)
     crash(cluster, cluster.train)
@@ -94,7 +94,7 @@ def test_an_endless_preemptor_idles_the_other_nodes_for_an_hour_at_most(cluster)
     assert cluster.jobs.working(cluster.small) == []
     cluster.run(MINUTE)
     assert runs(cluster, cluster.small)
-    assert "its nodes are no longer kept" in said(cluster, cluster.train)
+    assert "its nodes are no longer kept" in summaries(cluster, cluster.train)
 
 
 def test_a_gang_that_always_crashes_loses_its_place_after_an_hour(cluster):
@@ -106,7 +106,7 @@ def test_a_gang_that_always_crashes_loses_its_place_after_an_hour(cluster):
     assert cluster.objects.now - began > HOUR
 
 
-def test_an_evicted_gang_keeps_its_wait_but_not_the_time_that_it_ran(cluster_of):  # noqa: F811
+def test_evicted_gang_retains_earlier_wait_time_excluding_its_runtime(cluster_of):  # noqa: F811
     cluster = cluster_of(2)
     cluster.submit("blue/first", 2, work=3 * HOUR)
     cluster.submit("red/train", 2, work=100 * DAY)
@@ -143,7 +143,7 @@ def test_an_evicted_gang_does_not_take_the_nodes_that_another_gang_holds(cluster
 
 
 @pytest.mark.parametrize("size", [1, 2], ids=["a Pod", "a gang"])
-def test_a_rejected_preemptor_evicts_ever_more_seldom(cluster_of, size):  # noqa: F811
+def test_preemptor_rejected_by_kubelet_backs_off_between_evictions(cluster_of, size):  # noqa: F811
     cluster = cluster_of(size)
     cluster.kubelets.break_node("n0", Fault.REJECTS_LARGE)
     for number in range(2 * size):
@@ -155,7 +155,7 @@ def test_a_rejected_preemptor_evicts_ever_more_seldom(cluster_of, size):  # noqa
     assert len(set(cluster.times_of(ev.PodEvicted))) <= 12
 
 
-def test_a_gang_that_always_crashes_keeps_nothing_however_long_the_timer_is(cluster_of):  # noqa: F811
+def test_crash_looping_gang_loses_nodes_despite_long_lost_member_timeout(cluster_of):  # noqa: F811
     cluster = cluster_of(2, hold_for_lost_member_us=20 * MINUTE)
     cluster.submit("red/broken", 2, crashes_after=5 * SECOND)
     small = cluster.submit("blue/small", gpus=1)
@@ -163,7 +163,7 @@ def test_a_gang_that_always_crashes_keeps_nothing_however_long_the_timer_is(clus
     assert runs(cluster, small)
 
 
-def test_a_gang_that_is_evicted_again_at_once_keeps_its_wait(cluster_of):  # noqa: F811
+def test_gang_evicted_again_soon_after_restart_retains_its_wait_time(cluster_of):  # noqa: F811
     cluster = cluster_of(2)
     train = cluster.submit("red/train", 2, work=9 * DAY, grace_s=5)
     cluster.run(HOUR)
@@ -175,7 +175,7 @@ def test_a_gang_that_is_evicted_again_at_once_keeps_its_wait(cluster_of):  # noq
     assert cluster.objects.now - cluster.world.state.queue.entities["PodGroup/red/train"].timestamp > 9 * HOUR
 
 
-def test_an_evicted_gang_gets_its_hold_when_its_hour_ends(cluster_of):  # noqa: F811
+def test_evicted_gang_gets_a_node_hold_after_its_kept_capacity_expires(cluster_of):  # noqa: F811
     cluster = cluster_of(2, hold_after_us=MINUTE, hold_factor_millionths=0)
     cluster.submit("red/train", 2, grace_s=5)
     cluster.run(HOUR)
@@ -184,7 +184,7 @@ def test_an_evicted_gang_gets_its_hold_when_its_hour_ends(cluster_of):  # noqa: 
     assert list(cluster.world.state.gpu.holds) == ["PodGroup/red/train"]
 
 
-def test_a_refused_binding_does_not_end_the_return_of_a_gang(cluster_of):  # noqa: F811
+def test_refused_binding_does_not_release_capacity_kept_for_crashed_gang(cluster_of):  # noqa: F811
     cluster = cluster_of(3)
     train = cluster.submit("red/train", 2)
     cluster.kubelets.break_node("n2", Fault.DENIED)
@@ -197,7 +197,7 @@ def test_a_refused_binding_does_not_end_the_return_of_a_gang(cluster_of):  # noq
     assert not runs(cluster, small)
 
 
-def test_a_refused_binding_does_not_end_the_return_of_a_pod(cluster_of):  # noqa: F811
+def test_replacement_pod_stays_first_in_queue_after_refused_binding(cluster_of):  # noqa: F811
     cluster = cluster_of(3)
     cluster.submit("blue/short", work=HOUR)
     lost = cluster.submit("red/lost")
@@ -209,7 +209,7 @@ def test_a_refused_binding_does_not_end_the_return_of_a_pod(cluster_of):  # noqa
     assert cluster.nodes_of(lost) == ["n0"]
 
 
-def test_a_returning_pod_does_not_keep_an_older_one_from_its_hold(cluster_of):  # noqa: F811
+def test_replacement_pod_does_not_block_node_hold_of_longer_waiting_pod(cluster_of):  # noqa: F811
     cluster = cluster_of(2, hold_after_us=HOUR, hold_factor_millionths=0)
     for key in ("blue/long", "red/young", "red/old"):
         cluster.submit(key)
@@ -244,7 +244,7 @@ def test_a_gang_keeps_its_old_node_while_its_bindings_to_others_may_fail(cluster
     assert "n3" not in [node for each in others for node in cluster.nodes_of(each)]
 
 
-def test_a_gang_that_is_bound_only_in_part_keeps_its_wait(cluster_of):  # noqa: F811
+def test_partially_bound_gang_retains_its_accumulated_wait_time(cluster_of):  # noqa: F811
     cluster = cluster_of(2)
     cluster.submit("blue/first", 2, work=5 * HOUR)
     cluster.submit("red/train", 2, patience=MINUTE)
@@ -253,7 +253,7 @@ def test_a_gang_that_is_bound_only_in_part_keeps_its_wait(cluster_of):  # noqa: 
     assert cluster.objects.now - cluster.world.state.queue.entities["PodGroup/red/train"].timestamp > 4 * HOUR
 
 
-def test_a_returning_gang_does_not_keep_an_equal_one_from_its_hold(cluster_of):  # noqa: F811
+def test_evicted_gang_does_not_block_node_hold_of_identical_gang(cluster_of):  # noqa: F811
     cluster = cluster_of(4, hold_after_us=10 * MINUTE, hold_factor_millionths=0)
     cluster.submit("red/train", 2, grace_s=5)
     cluster.submit("green/top", 2, priority=1)
@@ -265,7 +265,7 @@ def test_a_returning_gang_does_not_keep_an_equal_one_from_its_hold(cluster_of): 
     assert list(cluster.world.state.gpu.holds) == ["PodGroup/red/twin"]
 
 
-def test_a_crashing_gang_evicts_ever_more_seldom_for_members_above_its_minimum(cluster_of):  # noqa: F811
+def test_crashing_gang_backs_off_preemption_for_members_above_minimum(cluster_of):  # noqa: F811
     cluster = cluster_of(2)
     cluster.submit("green/top", gpus=4, priority=1000)
     cluster.submit("blue/low", grace_s=5, backs_off=False)
@@ -274,7 +274,7 @@ def test_a_crashing_gang_evicts_ever_more_seldom_for_members_above_its_minimum(c
     assert 1 <= len(set(cluster.times_of(ev.PodEvicted))) <= 9
 
 
-def test_a_refusing_node_does_not_end_the_pauses_of_a_crashing_preemptor(cluster_of):  # noqa: F811
+def test_refused_binding_does_not_reset_eviction_backoff_of_crashing_gang(cluster_of):  # noqa: F811
     cluster = cluster_of(3)
     cluster.kubelets.break_node("n2", Fault.DENIED_LATE)
     for number in range(40):
@@ -284,7 +284,7 @@ def test_a_refusing_node_does_not_end_the_pauses_of_a_crashing_preemptor(cluster
     assert 1 <= len(set(cluster.times_of(ev.PodEvicted))) <= 9
 
 
-def test_a_gang_that_lacks_pods_loses_its_nominations(cluster_of):  # noqa: F811
+def test_gang_with_too_few_pods_releases_its_nominated_nodes(cluster_of):  # noqa: F811
     cluster = cluster_of(3, hold_for_lost_member_us=None)
     train = cluster.submit("red/train", 2, priority=100, replaces_terminating=False)
     low = cluster.submit("blue/low", grace_s=300)
@@ -298,7 +298,7 @@ def test_a_gang_that_lacks_pods_loses_its_nominations(cluster_of):  # noqa: F811
     assert runs(cluster, low)
 
 
-def test_a_higher_priority_holds_the_node_of_an_evicted_gang(cluster_of):  # noqa: F811
+def test_higher_priority_pod_may_hold_node_kept_for_evicted_gang(cluster_of):  # noqa: F811
     cluster = cluster_of(1, hold_after_us=10 * MINUTE, hold_factor_millionths=0)
     cluster.jobs.submit(Job("red", "evicted", 1, 1, 1, 0, DAY, grace_s=5))
     cluster.run(HOUR)
@@ -320,7 +320,7 @@ def test_the_new_pod_of_a_service_tries_its_old_node_first(cluster_of):  # noqa:
     assert cluster.nodes_of(web) == ["n1"]
 
 
-def test_a_gang_has_started_although_the_binding_of_a_spare_member_failed_last(cluster_of):  # noqa: F811
+def test_elastic_gang_counts_as_started_if_only_spare_binding_fails(cluster_of):  # noqa: F811
     cluster = cluster_of(3)
     cluster.kubelets.break_node("n2", Fault.DENIED_LATE)
     cluster.jobs.submit(Job("red", "elastic", 3, 8, 2, 0, DAY))
@@ -329,7 +329,7 @@ def test_a_gang_has_started_although_the_binding_of_a_spare_member_failed_last(c
     assert not active_reservations(cluster.world.state, cluster.objects.now)
 
 
-def test_the_wait_of_a_member_that_was_pending_at_the_start_counts_once(cluster_of):  # noqa: F811
+def test_wait_time_of_crashed_elastic_gang_is_not_counted_twice(cluster_of):  # noqa: F811
     cluster = cluster_of(2)
     cluster.submit("blue/first", 2, work=5 * HOUR)
     submitted = cluster.objects.now
@@ -361,7 +361,7 @@ def test_the_queue_says_why_the_replacement_of_a_lost_pod_is_ahead(cluster_of): 
     assert _describe_order_reason(cluster.world.state, evicted, small, ()) == "replaces a lost Pod"
 
 
-def test_a_gang_that_has_its_minimum_does_not_keep_a_pod_from_its_hold(cluster_of):  # noqa: F811
+def test_elastic_gang_at_its_minimum_does_not_block_node_hold_of_pod(cluster_of):  # noqa: F811
     cluster = cluster_of(2, hold_after_us=10 * MINUTE, hold_factor_millionths=0)
     cluster.jobs.submit(Job("blue", "elastic", 2, 8, 1, 0, DAY))
     cluster.run(MINUTE)
@@ -372,7 +372,7 @@ def test_a_gang_that_has_its_minimum_does_not_keep_a_pod_from_its_hold(cluster_o
     assert [each.entity[:14] for each in cluster.told(ev.NodesHeld)] == ["Pod/blue/later"]
 
 
-def test_a_failed_binding_after_its_hour_does_not_end_the_kept_wait_of_a_gang(cluster_of):  # noqa: F811
+def test_binding_failure_long_after_crash_preserves_gang_queue_timestamp(cluster_of):  # noqa: F811
     cluster = cluster_of(2, hold_for_lost_member_us=None)
     cluster.submit("blue/first", 2, work=5 * HOUR)
     train = cluster.submit("red/train", 2)
@@ -399,7 +399,7 @@ def test_a_gang_keeps_its_nodes_while_one_of_its_pods_terminates(cluster_of):  #
     assert runs(cluster, train)
 
 
-def test_failures_that_the_status_ignores_still_count_after_a_suspension(cluster):
+def test_pod_failures_missing_from_job_status_still_count_after_resume(cluster):
     crash(cluster, cluster.train)
     cluster.objects.server.edit("Job", "red/train", "status", failed=0)  # as a podFailurePolicy does
     cluster.jobs.delete(cluster.small)
@@ -437,14 +437,14 @@ def delete_pods(cluster, job):
     cluster.run(MINUTE)
 
 
-def test_a_job_behind_kept_capacity_is_told_to_wait(cluster):
+def test_why_advises_job_blocked_by_kept_capacity_to_wait_for_expiry(cluster):
     crash(cluster, cluster.train)
     told = answer(cluster, cluster.small)
     assert told.would_help[0].change.startswith("wait until the reservation expires")
     assert f"until {rfc3339(cluster.objects.now + HOUR)} if its new Pods wait" in told.findings[0].text
 
 
-def test_a_gang_in_its_backoff_is_told_what_it_lost_and_to_wait(cluster):
+def test_why_names_lost_pods_of_gang_and_advises_waiting_for_job_backoff(cluster):
     delete_pods(cluster, cluster.train)
     told = answer(cluster, cluster.train)
     assert "it has lost 5 Pods on n[0-4]" in told.findings[0].text
@@ -452,7 +452,7 @@ def test_a_gang_in_its_backoff_is_told_what_it_lost_and_to_wait(cluster):
     assert [each.change for each in told.would_help] == ["wait for the backoff of the Job controller"]
 
 
-def test_the_search_for_another_job_works_while_a_gang_has_no_pods(cluster):
+def test_why_finds_remedy_while_another_gang_keeps_nodes_without_pods(cluster):
     cluster.kubelets.add_node("n5")
     huge = cluster.submit("green/huge", 7)
     delete_pods(cluster, cluster.train)
@@ -460,7 +460,7 @@ def test_the_search_for_another_job_works_while_a_gang_has_no_pods(cluster):
     assert "a fault of ganger" not in repr(answer(cluster, huge))
 
 
-def test_a_gang_can_wait_for_its_own_terminating_pod(cluster_of):  # noqa: F811
+def test_why_advises_gang_to_wait_for_its_own_terminating_pod(cluster_of):  # noqa: F811
     cluster = cluster_of(2)
     train = cluster.submit("red/train", 2, grace_s=300)
     cluster.submit("blue/small", gpus=1)

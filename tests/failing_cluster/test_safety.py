@@ -37,7 +37,7 @@ class JudgedCluster:
         self.server.serve_all()
 
 
-def test_two_pods_on_the_same_gpus_overbook_the_node():
+def test_safety_judge_flags_two_pods_bound_to_the_same_gpus():
     cluster = JudgedCluster()
     cluster.bind(*cluster.submit("first"), "n0")
     cluster.judge()
@@ -46,7 +46,7 @@ def test_two_pods_on_the_same_gpus_overbook_the_node():
         cluster.judge()
 
 
-def test_only_a_refused_binding_excuses_a_gang_below_its_minimum():
+def test_safety_judge_flags_partial_gang_unless_a_binding_was_refused():
     cluster = JudgedCluster()
     cluster.kubelets.break_node("n1", Fault.DENIED_LATE)
     for pod, node in zip(cluster.submit("refused", 2), ("n0", "n1"), strict=True):
@@ -59,7 +59,7 @@ def test_only_a_refused_binding_excuses_a_gang_below_its_minimum():
 
 
 @pytest.mark.parametrize(("priority", "node"), [(10, "n0"), (0, "n0"), (100, "n1")])
-def test_an_eviction_needs_a_higher_priority_that_wants_the_node(priority, node):
+def test_safety_judge_flags_eviction_without_higher_priority_preemptor(priority, node):
     cluster = JudgedCluster()
     (victim,) = cluster.submit("victim", priority=10)
     cluster.bind(victim, "n0")
@@ -83,13 +83,13 @@ def evict_after_pauses(pauses):
         cluster.server.remove("Pod", victim)
 
 
-def test_pauses_between_evictions_must_grow():
+def test_safety_judge_flags_repeated_evictions_without_growing_backoff():
     evict_after_pauses(MINUTE << number for number in range(20))
     with pytest.raises(Violation, match="evictions do not die down"):
         evict_after_pauses([HOUR] * 20)
 
 
-def test_a_gang_must_be_evicted_entirely():
+def test_safety_judge_flags_partial_eviction_of_a_gang():
     cluster = JudgedCluster()
     first, second = cluster.submit("victim", 2)
     cluster.bind(first, "n0")

@@ -11,13 +11,13 @@ from support.suite.rounds import rounds
 
 
 @pytest.mark.parametrize("seed", rounds([1010], ci=[1002, 1003, 1006, 1007, 1010, 1012, 1015]))
-def test_no_promise_is_broken(seed):
+def test_seeded_failure_simulation_breaks_no_invariant(seed):
     run = simulate(seed)
     assert run.jobs.completed > 50
     assert run.progress.made[PREEMPTION] > 0
 
 
-def test_a_seed_gives_the_same_log_again():
+def test_same_seed_gives_the_same_event_log():
     first, second = (simulate(3, days=0.3).world.committed for _ in range(2))
     assert [(each.at, each.payload) for each in first] == [(each.at, each.payload) for each in second]
 
@@ -37,7 +37,7 @@ NOTICED_IN = {
 
 
 @pytest.mark.parametrize("mutation", MUTATIONS)
-def test_the_simulation_fails_without_a_rule_and_prints_its_seed(monkeypatch, mutation):
+def test_simulation_fails_and_prints_seed_when_a_policy_rule_is_removed(monkeypatch, mutation):
     seed, promise = NOTICED_IN[mutation]
     MUTATIONS[mutation](monkeypatch)
     with pytest.raises(Violation, match=promise) as caught:

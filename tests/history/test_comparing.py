@@ -1,4 +1,4 @@
-"""What differs between two points in time of a cluster that really ran."""
+"""`compare_moments`: the differences of a cluster between two points in time."""
 
 from collections.abc import Callable
 
@@ -24,14 +24,14 @@ def live(sqlite_store: Store) -> Live:
     return live.wait(30)
 
 
-def _since(live: Live, change: Callable[[Live], object]) -> StateDifference:
+def _diff_after(live: Live, change: Callable[[Live], object]) -> StateDifference:
     then = Moment(live.position, live.clock.now())
     change(live)
     live.settle()
     return compare_moments(live.cluster, then)
 
 
-def _objects(found: StateDifference) -> dict[str, tuple[str, Fields]]:
+def _changed_fields(found: StateDifference) -> dict[str, tuple[str, Fields]]:
     return {
         each.object: (
             each.change,
@@ -121,19 +121,23 @@ def _objects(found: StateDifference) -> dict[str, tuple[str, Fields]]:
         ),
     ],
 )
-def test_objects(live: Live, change: Callable[[Live], object], expected: dict[str, object]) -> None:
-    assert _objects(_since(live, change)) == expected
+def test_compare_lists_created_changed_and_replaced_objects_with_fields(
+    live: Live, change: Callable[[Live], object], expected: dict[str, object]
+) -> None:
+    assert _changed_fields(_diff_after(live, change)) == expected
 
 
-def test_a_change_that_scheduling_does_not_see_is_one_of_the_manifest(live: Live) -> None:
-    (change,) = _since(live, lambda live: live.apply(pod("a", cpu="1", annotations={"note": "b"}))).objects
+def test_annotation_change_is_reported_only_as_a_manifest_change(live: Live) -> None:
+    (change,) = _diff_after(
+        live, lambda live: live.apply(pod("a", cpu="1", annotations={"note": "b"}))
+    ).objects
 
     assert (change.object, change.change) == ("Pod/default/a", "changed")
     assert [(each.field, each.before) for each in change.fields] == [("manifest", "written at 2")]
 
 
-def test_lanes(live: Live) -> None:
-    found = _since(live, lambda live: live.apply(node("n2", cpu="1"), pod("held", gates=["q"])))
+def test_compare_lists_entities_whose_scheduling_queue_lane_changed(live: Live) -> None:
+    found = _diff_after(live, lambda live: live.apply(node("n2", cpu="1"), pod("held", gates=["q"])))
 
     assert [
         (each.entity, each.before, each.after, each.attempts_before, each.attempts_after)
@@ -144,7 +148,7 @@ def test_lanes(live: Live) -> None:
     ]
 
 
-def test_time_alone_moves_between_lanes(live: Live) -> None:
+def test_elapsed_time_alone_moves_gang_from_backoff_to_unschedulable(live: Live) -> None:
     at = live.position
     (moved,) = compare_moments(
         live.cluster, Moment(at, VIRTUAL_START_US + SECOND // 2), Moment(at, VIRTUAL_START_US + 60 * SECOND)
@@ -153,9 +157,9 @@ def test_time_alone_moves_between_lanes(live: Live) -> None:
     assert (moved.entity, moved.before, moved.after) == ("PodGroup/default/g", "backoff", "unschedulable")
 
 
-def test_configuration(live: Live) -> None:
+def test_compare_lists_changed_scheduler_configuration_fields(live: Live) -> None:
     document = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
-    found = _since(live, lambda live: live.cluster.configure(document | {"podMaxBackoffSeconds": 60}))
+    found = _diff_after(live, lambda live: live.cluster.configure(document | {"podMaxBackoffSeconds": 60}))
 
     assert [(each.field, each.before, each.after) for each in found.configuration] == [
         ("podMaxBackoffSeconds", "10", "60")

@@ -25,7 +25,7 @@ def recent(live: Live, *, until: int | None = None) -> list[KubeEvent]:
     return recent_events(live.cluster, now=live.clock.now(), until=until)
 
 
-def of_each(live: Live, *names: str) -> list[KubeEvent]:
+def events_of_pods(live: Live, *names: str) -> list[KubeEvent]:
     """The Events of some Pods, each read by itself, by their first occurrence."""
     found = [event for name in names for event in events_about_pod(live.cluster, f"default/{name}")]
     return sorted(found, key=lambda event: event.first.position)
@@ -39,7 +39,7 @@ def _preempting_group() -> list[Manifest]:
     ]
 
 
-def _busy(live: Live, *manifests: Manifest) -> Live:
+def _apply_to_full_nodes(live: Live, *manifests: Manifest) -> Live:
     """Two nodes, each full of a Pod of no priority, and then `manifests`."""
     live.apply(
         priority_class("high", 100),
@@ -58,10 +58,10 @@ def _busy(live: Live, *manifests: Manifest) -> Live:
         pytest.param([pod("a", cpu="2", priorityClassName="high")], ["low-0", "low-1", "a"], id="a Pod"),
     ],
 )
-def test_a_pods_history_tells_what_the_log_tells(
+def test_events_read_per_pod_equal_events_read_for_the_cluster(
     live: Live, preemptor: list[Manifest], names: list[str]
 ) -> None:
-    _busy(live, *preemptor)
+    _apply_to_full_nodes(live, *preemptor)
     assert {event.first.what.reason for event in recent(live)} == {
         "Scheduled",
         "FailedScheduling",
@@ -70,15 +70,15 @@ def test_a_pods_history_tells_what_the_log_tells(
     live.settle()
     live.apply(pod("low-0", cpu="9")).settle()
 
-    assert sorted(recent(live), key=_order) == sorted(of_each(live, *names), key=_order)
+    assert sorted(recent(live), key=_order) == sorted(events_of_pods(live, *names), key=_order)
 
 
 def _order(event: KubeEvent) -> tuple[int, str]:
     return event.first.position, event.name
 
 
-def test_a_victim_of_a_group_as_it_was_recorded(live: Live) -> None:
-    _busy(live, *_preempting_group())
+def test_victim_of_pod_group_gets_preempted_event_with_all_core_fields(live: Live) -> None:
+    _apply_to_full_nodes(live, *_preempting_group())
     uid = live.cluster.state.groups["default/g"].uid
     (_, event) = events_about_pod(live.cluster, "default/low-0")
     before = event.first.regarding
@@ -115,14 +115,14 @@ def test_a_victim_of_a_group_as_it_was_recorded(live: Live) -> None:
     }
 
 
-def _retried(live: Live, seconds: int) -> None:
-    """A gang that is tried by the clock, for so long."""
+def _retry_gang_for(live: Live, seconds: int) -> None:
+    """Create an unschedulable gang that is retried by the clock, and let `seconds` pass."""
     live.cluster.append([ev.SchedulerConfigured(retry="byClock")], actor="test")
     live.apply(node("n1", cpu="1"), group("g", 1), pod("a", cpu="2", group="g")).wait(seconds)
 
 
-def test_repeats_in_both_apis(live: Live) -> None:
-    _retried(live, 20)
+def test_repeated_event_has_same_series_in_core_and_events_k8s_io_apis(live: Live) -> None:
+    _retry_gang_for(live, 20)
     once, again = events_about_pod(live.cluster, "default/a")
     assert (once.count, again.count) == (1, 4)
     core, newer = as_core_v1_event(again), as_events_k8s_io(again)
@@ -148,16 +148,16 @@ def test_repeats_in_both_apis(live: Live) -> None:
 
 
 @pytest.mark.slow
-def test_the_cluster_shows_an_hour_and_a_pod_all(live: Live) -> None:
-    _retried(live, 2 * 3600 + 1800)
+def test_cluster_events_cover_last_hour_and_pod_events_all_time(live: Live) -> None:
+    _retry_gang_for(live, 2 * 3600 + 1800)
     whole = events_about_pod(live.cluster, "default/a")
     assert [event.first.at // HOUR - VIRTUAL_START_US // HOUR for event in whole] == [0, 0, 1, 2]
     assert recent(live) == whole[2:]
     assert all(event.last_at > live.clock.now() - HOUR for event in recent(live))
 
 
-def test_as_of_a_position(live: Live) -> None:
-    _retried(live, 4)
+def test_events_after_the_until_position_are_omitted(live: Live) -> None:
+    _retry_gang_for(live, 4)
     (first, again) = events_about_pod(live.cluster, "default/a")
     assert events_about_pod(live.cluster, "default/a", until=first.last) == [first]
     assert recent(live, until=first.last) == [first]
@@ -165,18 +165,18 @@ def test_as_of_a_position(live: Live) -> None:
     assert events_about_pod(live.cluster, "default/a", until=again.last) == [first, again]
 
 
-def test_who_was_deleted_keeps_its_events(live: Live) -> None:
+def test_events_of_deleted_pod_remain_after_it_is_recreated(live: Live) -> None:
     live.apply(pod("a")).wait(0).delete("Pod/default/a").apply(pod("a")).wait(0)
     uids = [event.first.regarding.uid for event in events_about_pod(live.cluster, "default/a")]
     assert len(set(uids)) == len(uids) == 2
     assert recent(live) == events_about_pod(live.cluster, "default/a")
 
 
-def test_nobody_knows_such_a_pod(live: Live) -> None:
+def test_unknown_pod_has_no_events(live: Live) -> None:
     assert events_about_pod(live.cluster, "default/a") == recent(live) == []
 
 
-def test_what_a_pods_events_cost_does_not_grow_with_the_log(live: Live) -> None:
+def test_reading_events_of_one_pod_does_not_scan_the_whole_log(live: Live) -> None:
     live.apply(node("n1", cpu="1000"), pod("a", cpu="1")).wait(0)
     read: list[int] = []
     cluster: Any = live.cluster

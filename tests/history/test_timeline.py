@@ -41,19 +41,19 @@ def live(sqlite_store: Store) -> Live:
     return live.wait(10).apply(*gang("big", 2)).settle()
 
 
-def told(moment: TimelineMoment) -> tuple[int, int, int]:
-    """What there is, what is in use and what is waited for, of GPUs."""
+def gpu_totals(moment: TimelineMoment) -> tuple[int, int, int]:
+    """Return the allocatable, used and awaited GPUs."""
     found = moment.resources[GPU]
     return found.allocatable, found.in_use, found.waiting
 
 
-def test_resources_gangs_and_pods_over_time(live: Live) -> None:
+def test_timeline_samples_resources_gangs_and_pods_at_each_step(live: Live) -> None:
     live.wait(10).delete("Pod/default/early", grace=0).settle().wait(10)
 
     found = build_timeline(live.cluster, points=8)
 
     assert found.step_seconds == 5
-    assert [(each.time, told(each)) for each in found.moments] == [
+    assert [(each.time, gpu_totals(each)) for each in found.moments] == [
         (at(0), (16, 8, 0)),
         (at(5), (16, 8, 0)),
         (at(10), (16, 8, 16)),
@@ -82,19 +82,19 @@ def test_a_resource_is_shown_only_if_the_cluster_offers_it_at_some_moment(sqlite
     moments = build_timeline(live.apply(node("n2", gpu=8)).settle().cluster).moments
 
     assert {name for each in moments for name in each.resources} == {"cpu", "memory", GPU}
-    assert (told(moments[0]), told(moments[-1])) == ((0, 0, 8), (8, 8, 0))
+    assert (gpu_totals(moments[0]), gpu_totals(moments[-1])) == ((0, 0, 8), (8, 8, 0))
 
 
-def test_a_device_class_offers_a_resource(sqlite_store: Store) -> None:
+def test_timeline_shows_extended_resource_offered_only_by_device_class(sqlite_store: Store) -> None:
     serving = {"apiVersion": "resource.k8s.io/v1", "kind": "DeviceClass", "metadata": {"name": "gpu"}}
     live = Live(sqlite_store).apply({**serving, "spec": {"extendedResourceName": GPU}}, pod("a", gpu=1))
-    assert told(build_timeline(live.cluster).moments[-1]) == (0, 0, 1)
+    assert gpu_totals(build_timeline(live.cluster).moments[-1]) == (0, 0, 1)
 
 
 # The samples are those of folding every moment
 
 
-def folded(live: Live, moment: TimelineMoment) -> Totals:
+def folded_totals(live: Live, moment: TimelineMoment) -> Totals:
     return totals_of(live.cluster.state_at(moment.position))
 
 
@@ -103,12 +103,12 @@ def totals_in(moment: TimelineMoment) -> tuple[object, ...]:
     return amounts, moment.gangs.running, moment.gangs.waiting, moment.pods.running, moment.pods.waiting
 
 
-def shown(totals: Totals) -> tuple[object, ...]:
+def totals_tuple(totals: Totals) -> tuple[object, ...]:
     amounts = {name: (each.allocatable, each.in_use, each.waiting) for name, each in totals.resources.items()}
     return amounts, totals.gangs_running, totals.gangs_waiting, totals.pods_running, totals.pods_waiting
 
 
-def busy(live: Live, seed: int) -> None:
+def play_random_hours(live: Live, seed: int) -> None:
     """Some hours in which gangs and nodes come and go."""
     random = Random(seed)
     live.apply(*(node(f"n{number}", gpu=8) for number in range(4)))
@@ -124,12 +124,12 @@ def busy(live: Live, seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", range(rounds(1, ci=3)))
-def test_each_moment_is_as_if_the_log_were_folded_for_it(
+def test_each_timeline_sample_equals_totals_of_state_at_its_position(
     sqlite_store: Store, seed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("ganger.worker.past_totals.MIN_EVENTS_PER_SAMPLE", 20)
     live = Live(sqlite_store)
-    busy(live, seed)
+    play_random_hours(live, seed)
     last = live.cluster.state.at
     assert len(live.cluster.past_totals.kept(1, live.position, every=SAMPLE_INTERVAL_US)) > 5
     random = Random(seed)
@@ -141,13 +141,13 @@ def test_each_moment_is_as_if_the_log_were_folded_for_it(
 
         for moment in found.moments:
             assert moment.position == live.cluster.log.position_at(parse_rfc3339(moment.time))
-            assert totals_in(moment) == shown(folded(live, moment))
+            assert totals_in(moment) == totals_tuple(folded_totals(live, moment))
         assert build_timeline(live.cluster, *span, points=40) == build_timeline(
             live.cluster, *span, points=40
         )
 
 
-def test_gaps_are_folded_once_and_then_kept(live: Live) -> None:
+def test_timeline_caches_the_totals_it_computes_for_a_gap_in_the_log(live: Live) -> None:
     live.wait(3 * 3600).apply(pod("late", gpu=1))
     assert live.cluster.past_totals.kept(1, live.position, every=SAMPLE_INTERVAL_US) == []
 
@@ -160,14 +160,14 @@ def test_gaps_are_folded_once_and_then_kept(live: Live) -> None:
     )
 
 
-def test_a_log_that_is_opened_for_the_first_time(
+def test_first_open_of_a_log_caches_correct_totals_samples(
     sqlite_store: Store, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """As after an import: all is folded anyway, so the totals are counted, too."""
     monkeypatch.setattr("ganger.worker.past_totals.MIN_EVENTS_PER_SAMPLE", 20)
     monkeypatch.setattr("ganger.worker.folded_log.WAYPOINT_EVERY", 100)
     live = Live(sqlite_store)
-    busy(live, 1)
+    play_random_hours(live, 1)
     with sqlite_store.writing() as connection:
         for cache in ("samples", "snapshots"):
             connection.exec_driver_sql(f"DELETE FROM {cache}")
@@ -179,7 +179,7 @@ def test_a_log_that_is_opened_for_the_first_time(
     assert all(each.totals == totals_of(opened.cluster.state_at(each.position)) for each in kept)
 
 
-def test_a_sample_of_another_log_is_not_used(live: Live) -> None:
+def test_cached_sample_with_digest_of_another_log_is_ignored(live: Live) -> None:
     live.wait(3600).apply(pod("late", gpu=1)).wait(10)
     before = build_timeline(live.cluster)
     *_, kept = live.cluster.past_totals.kept(1, live.position, every=SAMPLE_INTERVAL_US)
@@ -193,8 +193,7 @@ def test_a_sample_of_another_log_is_not_used(live: Live) -> None:
     assert build_timeline(live.cluster) == before
 
 
-def test_samples_follow_the_events(live: Live) -> None:
-    """A quiet cluster is not counted again and again."""
+def test_cluster_with_few_events_caches_no_totals_samples(live: Live) -> None:
     for each in range(5):
         live.wait(600).apply(pod(f"p{each}"))
 
@@ -205,7 +204,7 @@ def test_samples_follow_the_events(live: Live) -> None:
 # Which time
 
 
-def ends(found: Timeline) -> tuple[str, str]:
+def time_range(found: Timeline) -> tuple[str, str]:
     return found.moments[0].time, found.moments[-1].time
 
 
@@ -217,34 +216,36 @@ def ends(found: Timeline) -> tuple[str, str]:
         pytest.param(86_400 * 30, 0, 10, id="a log that ended long ago"),
     ],
 )
-def test_the_usual_time_is_the_last_day(live: Live, idle: int, begin: int, end: int) -> None:
-    assert ends(build_timeline(live.wait(idle).cluster)) == (at(begin), at(end))
+def test_default_range_ends_now_or_at_last_event_of_a_long_idle_log(
+    live: Live, idle: int, begin: int, end: int
+) -> None:
+    assert time_range(build_timeline(live.wait(idle).cluster)) == (at(begin), at(end))
 
 
-def test_a_day_of_a_longer_log(live: Live) -> None:
+def test_default_range_of_a_longer_log_is_the_last_day(live: Live) -> None:
     live.wait(3 * 86_400).apply(pod("late"))
 
     found = build_timeline(live.cluster, points=13)
 
     assert found.step_seconds == 7200
-    assert ends(found) == (at(2 * 86_400 + 7200), at(3 * 86_400 + 10))
+    assert time_range(found) == (at(2 * 86_400 + 7200), at(3 * 86_400 + 10))
 
 
-def test_the_last_hours_of_a_log_that_ended_long_ago(live: Live) -> None:
+def test_explicit_start_gives_range_up_to_now_even_if_log_is_long_idle(live: Live) -> None:
     live.wait(86_400 * 30)
 
     found = build_timeline(live.cluster, until(live, 86_400 * 30 - 3600))
 
-    assert ends(found) == (at(86_400 * 30 - 3600), at(86_400 * 30 + 10))
+    assert time_range(found) == (at(86_400 * 30 - 3600), at(86_400 * 30 + 10))
 
 
-def test_before_the_log_there_is_nothing(live: Live) -> None:
-    assert ends(
+def test_range_that_starts_before_the_log_is_clamped_to_log_start(live: Live) -> None:
+    assert time_range(
         build_timeline(live.cluster, Moment(0, VIRTUAL_START_US - 86_400 * SECOND), until(live, 5))
     ) == (at(0), at(5))
 
 
-def test_the_end_is_not_before_the_start(live: Live) -> None:
+def test_range_with_end_before_start_is_rejected(live: Live) -> None:
     with pytest.raises(BadRequest, match=r"00:00:02.* is before the start, .*00:00:05"):
         build_timeline(live.cluster, until(live, 5), until(live, 2))
 
@@ -252,58 +253,58 @@ def test_the_end_is_not_before_the_start(live: Live) -> None:
 # A gang
 
 
-def story(live: Live, subject: str, since: Moment | None = None, end: Moment | None = None) -> Timeline:
+def timeline_of(live: Live, subject: str, since: Moment | None = None, end: Moment | None = None) -> Timeline:
     kind, _, key = subject.partition("/")
     return build_timeline(live.cluster, since, end, about=(kind_named(kind), key))
 
 
-def held(found: Timeline) -> list[tuple[str, str, str, str | None]]:
+def node_users(found: Timeline) -> list[tuple[str, str, str, str | None]]:
     return [(each.workload or each.object, each.amount, each.since, each.until) for each in found.held]
 
 
-def test_attempts_and_which_jobs_had_the_nodes(live: Live) -> None:
+def test_gang_timeline_lists_attempts_and_jobs_that_used_the_nodes(live: Live) -> None:
     """`brief` comes later, starts first and is deleted, as is `early`; `late` still runs."""
     live.wait(10).apply(pod("brief", gpu=4)).settle().wait(10).delete("Pod/default/brief", grace=0)
     live.apply(pod("late", gpu=2)).settle().wait(10).delete("Pod/default/early", grace=0).settle().wait(10)
 
-    found = story(live, "PodGroup/default/big")
+    found = timeline_of(live, "PodGroup/default/big")
 
     assert found.object == "PodGroup/default/big"
-    assert ends(found) == (at(10), at(50))
+    assert time_range(found) == (at(10), at(50))
     assert {each.outcome for each in found.attempts} == {"unschedulable"}
     assert found.attempts[0].time == at(10)
-    assert held(found) == [
+    assert node_users(found) == [
         ("Pod/default/early", "8", at(0), at(40)),
         ("Pod/default/brief", "4", at(20), at(30)),
         ("Pod/default/late", "2", at(30), None),
     ]
 
 
-def test_a_gang_that_has_started(live: Live) -> None:
+def test_timeline_of_started_gang_spans_its_creation_to_its_start(live: Live) -> None:
     live.wait(10).delete("Pod/default/early", grace=0).settle().wait(100)
 
-    found = story(live, "PodGroup/default/big")
+    found = timeline_of(live, "PodGroup/default/big")
 
-    assert ends(found) == (at(10), at(20))
+    assert time_range(found) == (at(10), at(20))
     assert found.attempts[-1].outcome == "scheduled"
-    assert held(found) == [("Pod/default/early", "8", at(0), at(20))]
+    assert node_users(found) == [("Pod/default/early", "8", at(0), at(20))]
 
 
-def test_only_what_happened_in_the_time_asked_for(live: Live) -> None:
+def test_gang_timeline_omits_attempts_and_jobs_outside_the_range(live: Live) -> None:
     live.wait(10).apply(pod("brief", gpu=4)).settle().wait(10).delete("Pod/default/brief", grace=0).wait(30)
 
-    found = story(live, "PodGroup/default/big", until(live, 40), until(live, 50))
+    found = timeline_of(live, "PodGroup/default/big", until(live, 40), until(live, 50))
 
-    assert (found.attempts, held(found)) == ((), [("Pod/default/early", "8", at(0), None)])
+    assert (found.attempts, node_users(found)) == ((), [("Pod/default/early", "8", at(0), None)])
 
 
-def test_an_object_that_never_waited_for_room(live: Live) -> None:
-    found = story(live, "Pod/default/early")
+def test_timeline_of_pod_scheduled_at_once_lists_no_blocking_jobs(live: Live) -> None:
+    found = timeline_of(live, "Pod/default/early")
 
     assert [each.outcome for each in found.attempts] == ["scheduled"]
     assert found.held == ()
 
 
-def test_an_object_that_never_was(live: Live) -> None:
+def test_timeline_of_unknown_object_raises_not_found(live: Live) -> None:
     with pytest.raises(NotFound, match='"none" not found'):
         build_timeline(live.cluster, about=(POD_GROUP, "default/none"))

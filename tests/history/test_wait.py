@@ -51,12 +51,12 @@ def live(sqlite_store: Store) -> Live:
 # Since when
 
 
-def _again(live: Live) -> None:
+def _recreate_members(live: Live) -> None:
     live.delete(*(f"Pod/default/big-{number}" for number in range(3)), grace=0)
     live.apply(*gang("big", 3)[1:]).settle()
 
 
-def _restart(live: Live) -> None:
+def _start_then_replace_member(live: Live) -> None:
     live.delete("Pod/default/early", grace=0).settle().delete("Pod/default/big-1", grace=0).wait(10)
     live.apply(node("n9", gpu=8), pod("late", gpu=8), pod("big-1", gpu=9, group="big")).settle()
 
@@ -68,8 +68,10 @@ def _restart(live: Live) -> None:
         pytest.param(
             "Pod/default/big-2", lambda live: live.wait(9), 10, id="a member waits as its gang does"
         ),
-        pytest.param(BIG, _again, 10, id="Pods that are created again"),
-        pytest.param(BIG, _restart, 30, id="a gang that has run waits since the first Pod that waits"),
+        pytest.param(BIG, _recreate_members, 10, id="Pods that are created again"),
+        pytest.param(
+            BIG, _start_then_replace_member, 30, id="a gang that has run waits since the first Pod that waits"
+        ),
         pytest.param(
             "Pod/default/gated",
             lambda live: live.apply(pod("gated", gates=["quota"])).wait(60),
@@ -92,7 +94,9 @@ def _restart(live: Live) -> None:
         pytest.param("Node/n1", lambda live: live.wait(1), None, id="a node does not wait"),
     ],
 )
-def test_since_when(live: Live, subject: str, change: Callable[[Live], object], since: int | None) -> None:
+def test_why_reports_the_time_since_which_an_object_waits(
+    live: Live, subject: str, change: Callable[[Live], object], since: int | None
+) -> None:
     change(live)
     assert live.why(subject).waiting_since == (None if since is None else at(since))
 
@@ -100,7 +104,7 @@ def test_since_when(live: Live, subject: str, change: Callable[[Live], object], 
 # Who holds the nodes
 
 
-def test_holders_have_what_it_lacks_on_nodes_that_it_could_use(live: Live) -> None:
+def test_why_lists_jobs_using_the_lacking_resource_on_eligible_nodes(live: Live) -> None:
     cordoned = node("n8", gpu=8)
     cordoned["spec"] = {"unschedulable": True}
     live.apply(pod("small", cpu="1"), pod("two", gpu=2), *gang("pair", 2, gpu=3), cordoned)
@@ -114,7 +118,7 @@ def test_holders_have_what_it_lacks_on_nodes_that_it_could_use(live: Live) -> No
     assert [each.since for each in told.holders] == [at(0), at(20), at(20)]
 
 
-def test_what_one_workload_owns_is_one_holder(live: Live) -> None:
+def test_why_lists_pods_of_one_workload_as_one_blocking_job(live: Live) -> None:
     pods = [owned(pod(f"web-{number}", gpu=1), "Job", "web") for number in range(3)]
     live.apply(*pods).settle()
     web = live.why(BIG).holders[1]
@@ -126,7 +130,7 @@ def test_what_one_workload_owns_is_one_holder(live: Live) -> None:
     )
 
 
-def test_a_gang_that_is_held_back_competes_for_nothing(live: Live) -> None:
+def test_gang_with_too_few_members_has_no_blocking_jobs_or_overtakers(live: Live) -> None:
     live.apply(group("few", 2), pod("few-0", gpu=8, group="few"), pod("late", gpu=1)).settle()
     told = live.why("PodGroup/default/few")
     assert (told.holders, told.overtaken_by) == ((), ())
@@ -135,7 +139,7 @@ def test_a_gang_that_is_held_back_competes_for_nothing(live: Live) -> None:
 # Who came later and started first
 
 
-def test_overtakers_came_later_and_took_what_it_lacks(live: Live) -> None:
+def test_why_lists_later_jobs_that_took_the_lacking_resource_as_overtakers(live: Live) -> None:
     live.apply(pod("quick", gpu=1), pod("small", cpu="1")).settle().wait(10)
     live.apply(*gang("pair", 2, gpu=1), owned(pod("agent", gpu=1), "DaemonSet", "agent")).settle()
     assert overtakers(live.why(BIG)) == {
@@ -145,7 +149,9 @@ def test_overtakers_came_later_and_took_what_it_lacks(live: Live) -> None:
     assert overtakers(live.why(BIG, at=live.position - 1)).keys() >= {"Pod/default/quick"}
 
 
-def test_a_long_list_is_cut_off(live: Live, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_long_lists_of_overtakers_and_blocking_jobs_are_truncated(
+    live: Live, monkeypatch: pytest.MonkeyPatch
+) -> None:
     live.apply(*(pod(f"p{number}", gpu=1) for number in range(5))).settle()
     monkeypatch.setattr(wait, "MAX_LISTED_JOBS", 2)
     told = live.why(BIG)
@@ -157,7 +163,7 @@ def test_a_long_list_is_cut_off(live: Live, monkeypatch: pytest.MonkeyPatch) -> 
     assert (len(told.overtaken_by) + told.more_overtakers, told.overtakers_cut_off) == (3, True)
 
 
-def _by_reading_all(live: Live, since: int) -> dict[str, tuple[int, str, str]]:
+def _overtakers_by_full_scan(live: Live, since: int) -> dict[str, tuple[int, str, str]]:
     """The overtakers of `big`, found by reading the whole log."""
     created: dict[str, int] = {}
     found: dict[str, list[tuple[int, int]]] = {}
@@ -176,8 +182,7 @@ def _by_reading_all(live: Live, since: int) -> dict[str, tuple[int, str, str]]:
 
 @pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("seed", range(rounds(3, ci=10)))
-def test_overtakers_are_the_same_after_they_were_deleted(sqlite_store: Store, seed: int) -> None:
-    """Whatever is still in the State, and whatever is only in the log."""
+def test_overtakers_including_deleted_ones_match_a_full_log_scan(sqlite_store: Store, seed: int) -> None:
     random = Random(seed)
     live = Live(sqlite_store, f"seed-{seed}").apply(*NODES, pod("early", gpu=8)).settle().wait(10)
     live.apply(*gang("big", 3)).settle().wait(1)
@@ -190,17 +195,19 @@ def test_overtakers_are_the_same_after_they_were_deleted(sqlite_store: Store, se
         if random.random() < 0.7:
             live.delete(*running.pop(random.randrange(len(running))), grace=0)
         if random.random() < 0.2:
-            _again(live)
+            _recreate_members(live)
         live.settle().wait(random.randint(1, 100))
         told = live.why(BIG)
-        assert overtakers(told) == _by_reading_all(live, VIRTUAL_START_US + 10 * SECOND)
+        assert overtakers(told) == _overtakers_by_full_scan(live, VIRTUAL_START_US + 10 * SECOND)
         assert not told.overtakers_cut_off
 
 
 # In the queue
 
 
-def test_a_wide_queue_says_who_has_the_nodes(live: Live, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_wide_queue_listing_adds_blocking_jobs_and_overtakers(
+    live: Live, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """`pair` does not fit, either. The gang `few` lacks Pods, and no nodes."""
     live.apply(
         pod("late", gpu=1), *gang("pair", 2, gpu=9), group("few", 2), pod("few-0", group="few")

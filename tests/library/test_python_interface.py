@@ -55,11 +55,11 @@ def incident():
         (lambda c: c.replay(), "replay"),
     ],
 )
-def test_an_answer_is_that_of_the_command(ganger, incident, ask, words):
+def test_library_methods_return_the_same_json_as_cli_commands(ganger, incident, ask, words):
     assert as_json(ask(incident)) == json.loads(ganger(*words.split(), str(INCIDENT), "-o", "json").out)
 
 
-def test_a_history_is_that_of_the_http_api_with_typed_payloads(incident, ganger, folder):
+def test_history_equals_http_api_history_and_has_typed_payloads(incident, ganger, folder):
     assert ganger("log", "import", str(INCIDENT)).code == 0
     with serving(folder, "--read-only") as server:
         served = httpx2.get(
@@ -83,7 +83,7 @@ def test_the_rows_of_a_report_have_the_columns_of_its_csv(ganger, incident, by):
     assert isinstance(rows[0]["gpu_hours"], float)
 
 
-def test_manifests_are_dicts_text_or_paths_and_stay_unchanged(incident, tmp_path):
+def test_whatif_accepts_dicts_text_or_paths_and_does_not_mutate_them(incident, tmp_path):
     (file := tmp_path / "node.yaml").write_text(yaml.safe_dump(NEW_NODE))
     given = deepcopy(NEW_NODE)
     for manifests in (given, [given], file, str(file), file.read_text(), iter([file])):
@@ -92,14 +92,14 @@ def test_manifests_are_dicts_text_or_paths_and_stay_unchanged(incident, tmp_path
     assert incident.whatif(configuration=configuration(ganger={"policy": "gpu"})).changes
 
 
-def test_a_point_in_time_has_several_types(incident):
+def test_at_argument_accepts_datetime_timedelta_or_string(incident):
     end = incident.history(GANG).items[-1].event
     moment = datetime.fromtimestamp(end.at / 10**6, UTC)
     assert incident.why(GANG, at=moment) == incident.why(GANG, at=moment.isoformat())
     assert incident.why(GANG, at=timedelta(minutes=1)) == incident.why(GANG, at="-1m")
 
 
-def test_a_saved_cluster_answers_and_has_nothing_to_replay(ganger):
+def test_saved_cluster_answers_why_like_the_cli_but_rejects_replay(ganger):
     cluster = library.open([SAVED])
     waiting = json.loads(ganger("why", "-A", "-f", SAVED, "-o", "json").out)["items"][0]["job"]
     name = f"{waiting['kind']}/{waiting['namespace']}/{waiting['name']}"
@@ -110,7 +110,7 @@ def test_a_saved_cluster_answers_and_has_nothing_to_replay(ganger):
         cluster.replay()
 
 
-def test_a_file_is_read_again_for_a_custom_kind(tmp_path):
+def test_why_finds_object_of_custom_kind_in_an_opened_file(tmp_path):
     metadata = {"name": "s", "namespace": "lab", "uid": "1"}
     sweep = {"apiVersion": "example.com/v1", "kind": "Sweep", "metadata": metadata, "spec": {}}
     (file := tmp_path / "saved.json").write_text(json.dumps({"kind": "List", "items": [NEW_NODE, sweep]}))
@@ -128,7 +128,7 @@ def test_a_running_cluster_is_listed_once_for_several_questions(ganger, folder):
     assert cluster.why(f"{first.kind}/{first.name}").object.name == first.name
 
 
-def test_a_store_is_followed_and_not_changed(ganger, tmp_path):
+def test_opened_store_is_not_modified_and_shows_later_writes(ganger, tmp_path):
     store = tmp_path / "lab.db"
     ganger("--store", store, "--cluster", "lab", "apply", "-f", REPO / "examples/quickstart/train.yaml")
     before = store.read_bytes()
@@ -142,7 +142,7 @@ def test_a_store_is_followed_and_not_changed(ganger, tmp_path):
         library.open(f"sqlite:///{store}")
 
 
-def damaged(folder):
+def write_damaged_log(folder):
     (file := folder / "damaged.jsonl").write_text(INCIDENT.read_text().replace("a100-2", "a100-9"))
     return file
 
@@ -151,12 +151,12 @@ def damaged(folder):
     ("file", "name", "at"),
     [
         (lambda folder: folder / "missing.db", GANG, None),
-        (damaged, GANG, None),
+        (write_damaged_log, GANG, None),
         (lambda _: INCIDENT, "job/nothing", None),
         (lambda _: INCIDENT, GANG, 999),
     ],
 )
-def test_an_error_has_the_message_of_the_command(ganger, tmp_path, file, name, at):
+def test_library_error_has_the_same_message_as_the_cli(ganger, tmp_path, file, name, at):
     done = ganger("why", name, "-f", file(tmp_path), *(("--at", str(at)) if at else ()))
     with pytest.raises(library.GangerError) as raised:
         library.open(file(tmp_path)).why(name, at=at)
@@ -182,12 +182,12 @@ def test_an_error_has_the_message_of_the_command(ganger, tmp_path, file, name, a
         (lambda c: (c.close(), c.replay()), "the cluster is closed"),
     ],
 )
-def test_a_wrong_value_is_named(incident, ask, message):
+def test_invalid_argument_raises_error_that_names_the_problem(incident, ask, message):
     with pytest.raises(library.GangerError, match=message):
         ask(incident)
 
 
-def test_nothing_is_printed_on_a_terminal_and_nothing_is_left_without_with(monkeypatch, capfd, tmp_path):
+def test_unclosed_cluster_prints_nothing_and_leaves_no_temp_files(monkeypatch, capfd, tmp_path):
     monkeypatch.setattr(console, "is_terminal", lambda _: True)
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     cluster = library.open(INCIDENT)
@@ -206,7 +206,7 @@ def test_the_import_of_ganger_imports_nothing_else():
     assert done.stdout.split() == [b"ganger"]
 
 
-def test_each_name_is_importable_typed_and_promised():
+def test_each_public_name_is_importable_typed_and_in_stability_docs():
     promised = (REPO / "docs/stability.md").read_text().partition("| `ganger` |")[2].partition("\n")[0]
     typed = Path(library.__file__).read_text()
     for name in library._MODULES:

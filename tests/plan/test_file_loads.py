@@ -1,4 +1,4 @@
-"""Loads from the tables that people have."""
+"""Loads that are read from CSV files of jobs and nodes."""
 
 from fractions import Fraction
 
@@ -35,20 +35,20 @@ def load_of(folder, jobs, nodes="name,gpu\nn,8"):
         pytest.param(f"{JOBS},priority\na,0,100,8,\nb,5,100,8,-1\nc,9,10,8,0", 105, id="priority"),
     ],
 )
-def test_waits(tmp_path, jobs, longest_s):
+def test_csv_times_priorities_and_cpu_columns_give_expected_max_wait(tmp_path, jobs, longest_s):
     load, notes = load_of(tmp_path, jobs)
     ran = run_load(load, load.nodes, SchedulerConfigured(), policy="", count=1)
     assert (ran.never_started, notes) == (0, ())
     assert ran.wait_seconds.max == pytest.approx(longest_s, abs=0.06)
 
 
-def test_simulate_has_the_priorities(tmp_path, sqlite_store):
+def test_simulate_applies_the_priority_column_of_the_csv(tmp_path, sqlite_store):
     load_of(tmp_path, f"{JOBS},pods,priority\na,0,100,4,2,\nb,5,100,4,2,-1\nc,9,10,4,2,0")
     cluster = Cluster.open(sqlite_store, "default", clock=(clock := VirtualClock(0)))
     assert simulate(cluster, clock, read_trace(tmp_path)).waits.max_us == 105 * SECOND
 
 
-def test_what_is_left_out_is_named(tmp_path):
+def test_ignored_csv_columns_and_total_rows_are_listed_in_notes(tmp_path):
     load, notes = load_of(
         tmp_path, f"{JOBS},User\nsum,0,5,8,x\nb,0,5,8,y\nTotal,0,10,16,", "name,gpu\nn,8\nTotal,8"
     )
@@ -60,7 +60,7 @@ def test_what_is_left_out_is_named(tmp_path):
     ]
 
 
-def test_one_file_gets_nodes_for_its_busiest_time(tmp_path):
+def test_jobs_csv_without_nodes_gets_enough_nodes_for_peak_demand(tmp_path):
     load_of(tmp_path, f"{JOBS},queue,priority,wait_s\na,0,20,8,red,5,3\nb,13,5,2,,,0\nc,26,5,8,,,0")
     load, _ = read_load_from_file(tmp_path / "jobs.csv")
     first = load.jobs[0]
@@ -71,7 +71,7 @@ def test_one_file_gets_nodes_for_its_busiest_time(tmp_path):
         assert load.with_speedup(Fraction(factor)).jobs[2].submitted_us == load.begin_us + seconds * SECOND
 
 
-def test_another_gpu_model_is_another_kind_of_node(tmp_path):
+def test_nodes_with_different_gpu_models_are_in_different_pools(tmp_path):
     load, _ = load_of(tmp_path, f"{JOBS}\na,0,5,8", "name,gpu,gpu_model\na,8,A100\nh,8,H100")
     said = describe_nodes_column(load, pool_of_nodes_like(load, "h"))
     assert said == "NODES counts the nodes like h (H100). Each run also has 1 other node."

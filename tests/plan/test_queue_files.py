@@ -37,7 +37,7 @@ def write(path, *objects):
     path.write_text("".join(f"---\n{json.dumps(each)}\n" for each in objects))
 
 
-def planned(folder, *objects, lists_nodes=False):
+def load_with_queues(folder, *objects, lists_nodes=False):
     """The load with the folder `queues`, and the notes."""
     write(folder / "queues" / "all.yaml", *objects)
     (folder / "jobs.csv").write_text(JOBS)
@@ -48,27 +48,27 @@ def planned(folder, *objects, lists_nodes=False):
     return loads_by_queue_set(load, [str(folder / "queues")], notes.append)["queues"], "\n".join(notes)
 
 
-def test_a_folder_is_one_set(tmp_path):
+def test_manifests_in_a_folder_tree_merge_into_one_queue_set(tmp_path):
     write(tmp_path / "queues" / "teams" / "birch.yml", QUEUE, FLAVOR)
     write(tmp_path / "queues" / ".old" / "birch.yaml", queue("cpu"))
     (tmp_path / "queues" / "README.md").write_text("# Our queues: {")
     (tmp_path / "queues" / "kustomization.yaml").write_text("resources: [all.yaml]")
     (tmp_path / "queues" / "patch.yaml").write_text("- op: remove")
-    load, notes = planned(tmp_path, FLAVOR)
+    load, notes = load_with_queues(tmp_path, FLAVOR)
     assert [each.key for each in load.queues] == ["plain", "birch"]
     assert "patch.yaml" in notes
 
 
-def test_two_forms_of_one_object_are_refused_with_both_places(tmp_path):
+def test_conflicting_duplicate_object_is_rejected_naming_both_files(tmp_path):
     write(tmp_path / "queues" / "other.yaml", queue("cpu"))
     with pytest.raises(CannotPlan, match=r"other.yaml, line 2: .*Duplicate.*all.yaml"):
-        planned(tmp_path, FLAVOR, QUEUE)
+        load_with_queues(tmp_path, FLAVOR, QUEUE)
 
 
 def test_other_kinds_are_skipped_with_a_note(tmp_path):
     foreign = {"apiVersion": "serving.knative.dev/v1", "kind": "Configuration"}
     others = kueue("Topology", "hall"), kueue("WorkloadPriorityClass", "high"), foreign
-    _, notes = planned(tmp_path, FLAVOR, QUEUE, *others)
+    _, notes = load_with_queues(tmp_path, FLAVOR, QUEUE, *others)
     assert all(f"1 {each['kind']}" in notes for each in others)
 
 
@@ -89,9 +89,9 @@ def test_other_kinds_are_skipped_with_a_note(tmp_path):
         ([configuration(), configuration(fairSharing={})], "another Configuration"),
     ],
 )
-def test_bad_objects_are_refused(tmp_path, objects, error):
+def test_invalid_queue_or_configuration_manifests_are_rejected(tmp_path, objects, error):
     with pytest.raises(CannotPlan, match=error):
-        planned(tmp_path, *objects)
+        load_with_queues(tmp_path, *objects)
 
 
 @pytest.mark.parametrize(
@@ -120,12 +120,12 @@ def test_bad_objects_are_refused(tmp_path, objects, error):
         ),
     ],
 )
-def test_the_configuration_says_what_counts_against_quota(tmp_path, resources, counted):
-    load, _ = planned(tmp_path, FLAVOR, queue(*counted), configuration(resources=resources))
+def test_kueue_configuration_decides_which_resources_count_against_quota(tmp_path, resources, counted):
+    load, _ = load_with_queues(tmp_path, FLAVOR, queue(*counted), configuration(resources=resources))
     assert QueuedJobs(load).workload_of(load.jobs[0], 0).pod_sets[0].requests == counted
 
 
-def test_each_field_of_the_configuration_is_applied_or_named(tmp_path):
+def test_each_kueue_configuration_field_is_applied_or_listed_in_notes(tmp_path):
     fields = {
         "fairSharing": {"preemptionStrategies": ["LessThanInitialShare"]},
         "resources": {"deviceClassMappings": [{"name": "gpu"}]},
@@ -133,7 +133,7 @@ def test_each_field_of_the_configuration_is_applied_or_named(tmp_path):
         "webhook": {"port": 9443},
         "fairsharing": {},
     }
-    load, notes = planned(tmp_path, FLAVOR, QUEUE, configuration(**fields))
+    load, notes = load_with_queues(tmp_path, FLAVOR, QUEUE, configuration(**fields))
     assert load.fair_sharing
     for name in ("fairSharing.preemptionStrategies", "resources.deviceClassMappings", *list(fields)[2:]):
         assert name in notes
@@ -151,20 +151,22 @@ def test_each_field_of_the_configuration_is_applied_or_named(tmp_path):
     ],
     ids=["ConfigMap", "Helm values"],
 )
-def test_the_configuration_is_found_where_kueue_keeps_it(tmp_path, around):
-    load, _ = planned(tmp_path, FLAVOR, QUEUE, around(json.dumps(configuration(fairSharing={}))))
+def test_kueue_configuration_is_read_from_config_map_or_helm_values(tmp_path, around):
+    load, _ = load_with_queues(tmp_path, FLAVOR, QUEUE, around(json.dumps(configuration(fairSharing={}))))
     assert load.fair_sharing
 
 
-def test_made_nodes_suit_every_flavor(tmp_path):
+def test_flavor_node_labels_are_ignored_for_generated_nodes(tmp_path):
     small = kueue("ResourceFlavor", "small", nodeLabels={"example.com/pool": "small"})
-    load, notes = planned(tmp_path, BIG, small, queue("cpu", GPU, flavors=("big", "small")))
+    load, notes = load_with_queues(tmp_path, BIG, small, queue("cpu", GPU, flavors=("big", "small")))
     assert not any(each.node_labels for each in QueuedJobs(load).versions[0][1].flavors.values())
     assert "example.com/pool=big" in notes
 
 
-def test_a_label_that_no_listed_node_has_is_named(tmp_path):
-    _, notes = planned(tmp_path, BIG, FLAVOR, queue("cpu", GPU, flavors=("plain", "big")), lists_nodes=True)
+def test_flavor_label_missing_on_all_nodes_gives_note_or_error(tmp_path):
+    _, notes = load_with_queues(
+        tmp_path, BIG, FLAVOR, queue("cpu", GPU, flavors=("plain", "big")), lists_nodes=True
+    )
     assert "no node has the nodeLabels of ResourceFlavor big (example.com/pool=big)" in notes
     with pytest.raises(CannotPlan, match=r"the job a can never start: no node has .*example.com/pool=big"):
-        planned(tmp_path, BIG, queue("cpu", GPU, flavors=("big",)), lists_nodes=True)
+        load_with_queues(tmp_path, BIG, queue("cpu", GPU, flavors=("big",)), lists_nodes=True)

@@ -47,7 +47,7 @@ def load():
     return reading.build_load(day()[0].at)
 
 
-def test_jobs_wait_from_their_creation_and_run_once_as_long_as_the_kubelets_noted(load):
+def test_waits_and_run_times_from_kueue_record_match_measured_times(load):
     noted = csv.DictReader((DAY / "reclaim.csv").read_text().splitlines())
     for job, real in zip(load.jobs, noted, strict=True):
         assert job.waited_us / SECOND == pytest.approx(
@@ -70,7 +70,7 @@ def test_a_job_that_was_never_admitted_has_the_pods_of_its_workload(tmp_path):
     assert (load.left_out, job.needs, run(load).jobs) == ({}, 3, 1)
 
 
-def saved(path, *ends):
+def load_of_saved_jobs(path, *ends):
     gpus = {"nvidia.com/gpu": "8"}
     spec = {"restartPolicy": "Never", "containers": [{"name": "c", "resources": {"limits": gpus}}]}
     node = {"kind": "Node", "apiVersion": "v1", "metadata": {"name": "n"}}
@@ -90,14 +90,14 @@ def saved(path, *ends):
 
 
 def test_saved_jobs_without_pods_run_from_their_start_to_their_completion(tmp_path):
-    load = saved(tmp_path / "saved.json", "02:00", "03:00")
+    load = load_of_saved_jobs(tmp_path / "saved.json", "02:00", "03:00")
     assert [each.run_us // SECOND for job in load.jobs for each in job.pods] == [3600, 7200]
     assert (load.is_recorded, run(load).wait_seconds.max) == (False, 3600)
     with pytest.raises(CannotPlan, match="no Job or Pod that has ended"):
-        saved(tmp_path / "idle.json")
+        load_of_saved_jobs(tmp_path / "idle.json")
 
 
-def test_the_first_pod_of_a_workload_takes_a_node_and_runs_once_the_last_has_one(load):
+def test_first_pod_occupies_a_node_but_runs_only_when_all_pods_are_bound(load):
     single, _, pair, *_ = load.jobs  # one Pod of 8 GPUs for 26 s, and two for 30 s
     at = [load.begin_us + each * SECOND for each in range(3)]
     jobs = [

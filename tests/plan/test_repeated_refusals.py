@@ -24,7 +24,7 @@ TERMS = {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": ZONE
 RULES = ({}, {}, {}, {}, {"affinity": {"podAffinity": TERMS}}, {"affinity": {"podAntiAffinity": TERMS}})
 
 
-class Played:
+class PlayedCluster:
     """A cluster after `play`. `events` are all but the attempts."""
 
     def __init__(self, kind, play, seed, limits):
@@ -133,15 +133,15 @@ def blocked_sweep(played, random):
 @pytest.mark.parametrize("play", [mixed_jobs, sweeps, blocked_sweep])
 @settings(max_examples=rounds(3, ci=12), phases=[Phase.generate])  # a smaller seed is no simpler
 @given(st.integers(0, 2**32), st.sampled_from([Limits(3), Limits(events=4), Limits()]))
-def test_skipping_changes_no_event_but_the_attempts(play, seed, limits):
-    plain, fast = Played(Worker, play, seed, limits), Played(SkippingWorker, play, seed, limits)
+def test_skipping_repeated_refusals_changes_no_event_except_attempts(play, seed, limits):
+    plain, fast = PlayedCluster(Worker, play, seed, limits), PlayedCluster(SkippingWorker, play, seed, limits)
     fast.worker.equal.requeue_all()
     assert fast.events == plain.events
     assert fast.queue() == plain.queue()
     assert fast.attempts + fast.worker.skipped == plain.attempts
 
 
-def test_a_sweep_costs_a_few_refusals_for_each_job(monkeypatch):
+def test_queue_of_identical_jobs_costs_only_a_few_refusals_per_job(monkeypatch):
     def sweep(played, _):
         jobs = (pod(f"j{number}", cpu=1000, annotations={RUN_SECONDS: "60"}) for number in range(100))
         played.apply([node("n", cpu="1"), *jobs])
@@ -149,5 +149,5 @@ def test_a_sweep_costs_a_few_refusals_for_each_job(monkeypatch):
 
     calls, original = count(), equal_entities.repeat_refusal
     monkeypatch.setattr(equal_entities, "repeat_refusal", lambda *given: (next(calls), original(*given)))
-    assert Played(SkippingWorker, sweep, 0, Limits(3)).worker.skipped == 98 * 99 // 2
+    assert PlayedCluster(SkippingWorker, sweep, 0, Limits(3)).worker.skipped == 98 * 99 // 2
     assert next(calls) < 10 * 100

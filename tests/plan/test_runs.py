@@ -1,4 +1,4 @@
-"""A load is run again: as `simulate` and the model of the policy run it, and as a store has seen it."""
+"""A run of a load has the waits of `simulate`, of the policy's model, and of the recorded store."""
 
 from concurrent.futures import ThreadPoolExecutor
 
@@ -38,7 +38,7 @@ def run(load, policy="gpu", count=None, like=None):
 
 
 @pytest.mark.parametrize("seed", range(rounds(1, ci=3)))
-def test_the_engine_has_the_waits_of_the_model(tmp_path, seed):
+def test_run_waits_exceed_reference_model_by_at_most_30_percent(tmp_path, seed):
     trace = made_up_trace(tmp_path, jobs=600, nodes=12, seed=seed)
     ran, expected = run(load_of_trace(trace)), summarize_waits([(s * SECOND, n) for s, n in waits_of(trace)])
     assert expected.max > 12 * 3600, "some gang holds nodes"
@@ -49,7 +49,7 @@ def test_the_engine_has_the_waits_of_the_model(tmp_path, seed):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("policy", POLICIES)
-def test_a_simulated_store_and_its_trace_have_exactly_the_recorded_waits(tmp_path, sqlite_store, policy):
+def test_rerun_of_simulated_store_or_its_trace_reproduces_recorded_waits(tmp_path, sqlite_store, policy):
     trace, clock = made_up_trace(tmp_path / "trace", jobs=100, nodes=4), VirtualClock(0)
     cluster = Cluster.open(sqlite_store, "default", clock=clock)
     simulate(cluster, clock, trace, speedup=3, config=POLICIES[policy])
@@ -71,7 +71,7 @@ def test_a_simulated_store_and_its_trace_have_exactly_the_recorded_waits(tmp_pat
         ("kueue/preempted", [("Job/default/batch", "research", 3), ("Job/default/urgent", "research", 3)]),
     ],
 )
-def test_a_real_record_has_the_jobs_of_its_report(tmp_path, name, jobs):
+def test_load_of_real_record_has_the_same_jobs_as_its_report(tmp_path, name, jobs):
     with observed(tmp_path, recorded(name)) as cluster:
         load = read_load_from_store(cluster, None, None)
         assert_has_the_jobs_of_the_report(load, cluster)
@@ -91,7 +91,7 @@ def assert_has_the_jobs_of_the_report(load, cluster):
     )
 
 
-def test_simulate_and_both_plans_have_the_limits_and_namespaces_of_a_trace(tmp_path, sqlite_store):
+def test_simulate_and_plan_apply_time_limits_and_namespaces_of_a_trace(tmp_path, sqlite_store):
     (tmp_path / "nodes.csv").write_text("name,cpu_milli,memory_mib,gpu\nn,,,8\n")
     (tmp_path / "jobs.csv").write_text(
         "job,submit_s,duration_s,pods,min_count,cpu_milli,memory_mib,gpu,limit_s,namespace\n"
@@ -111,7 +111,7 @@ def limits_of(load):
     return [(each.namespace, read_template(each.spec).deadline_s) for each in templates]
 
 
-class Story:
+class LiveRun:
     def __init__(self, store, *manifests):
         self.clock = VirtualClock(VIRTUAL_START_US)
         self.cluster = Cluster.open(store, "default", clock=self.clock)
@@ -143,21 +143,23 @@ def run_times(load):
     }
 
 
-def test_run_times_are_seen_or_those_of_like_jobs(sqlite_store):
-    story = Story(sqlite_store, *nodes(2), *job("ended", 8), pod("service", gpu=1)).then(100).delete("ended")
+def test_run_time_is_observed_or_estimated_from_similar_jobs(sqlite_store):
+    story = (
+        LiveRun(sqlite_store, *nodes(2), *job("ended", 8), pod("service", gpu=1)).then(100).delete("ended")
+    )
     story.then(0, *job("goes-on", 8)).then(0, *job("waits", 8)).then(500, node("late"))
     assert run_times(story.load()) == {"ended": [100], "service": [None], "goes-on": [500], "waits": [100]}
 
 
-def test_a_run_time_that_was_measured_keeps_its_part_of_a_second(sqlite_store):
+def test_measured_run_time_is_not_rounded_to_whole_seconds(sqlite_store):
     story = (
-        Story(sqlite_store, *nodes(1)).then(0.75, *job("a", 8)).then(0, *job("b", 8)).then(1.5).delete("a")
+        LiveRun(sqlite_store, *nodes(1)).then(0.75, *job("a", 8)).then(0, *job("b", 8)).then(1.5).delete("a")
     )
     assert run(story.load()).wait_seconds.max == 1.5
 
 
-def test_jobs_that_ran_when_the_window_began_are_in_place(sqlite_store):
-    story = Story(sqlite_store, *nodes(2), *job("a", 8, 2, runs=100)).then(40)
+def test_jobs_running_at_window_start_occupy_nodes_but_are_not_counted(sqlite_store):
+    story = LiveRun(sqlite_store, *nodes(2), *job("a", 8, 2, runs=100)).then(40)
     since = story.now()
     until = story.then(10, *job("b", 8, runs=5)).now()
     load = story.then(100, *job("after", 1, runs=5)).load(since, until)
@@ -166,33 +168,33 @@ def test_jobs_that_ran_when_the_window_began_are_in_place(sqlite_store):
     assert run(load, count=3).wait_seconds.max == 0
 
 
-def test_a_gang_that_was_partly_on_nodes_is_submitted_whole(sqlite_store):
+def test_gang_partly_bound_at_window_start_is_resubmitted_whole(sqlite_store):
     gang, first, second = job("g", 8, 2, runs=10)
     first["spec"]["nodeName"] = "n1"
-    story = Story(sqlite_store, *nodes(2), *job("a", 8, runs=100, nodeName="n0"), gang, first, second)
+    story = LiveRun(sqlite_store, *nodes(2), *job("a", 8, runs=100, nodeName="n0"), gang, first, second)
     ran = run(story.then(5).load(story.now()))
     assert (ran.jobs, ran.never_started, ran.wait_seconds.max) == (1, 0, 95)
 
 
 def test_the_wait_before_the_window_does_not_count(sqlite_store):
-    story = Story(sqlite_store, *nodes(1), *job("a", 8, runs=100)).then(0, *job("b", 8, runs=5)).then(40)
+    story = LiveRun(sqlite_store, *nodes(1), *job("a", 8, runs=100)).then(0, *job("b", 8, runs=5)).then(40)
     since = story.now()
     load = story.then(100).load(since)
     assert (load.jobs[1].waited_us, run(load).wait_seconds.max) == (60 * SECOND, 60)
     assert run(load, count=2).wait_seconds.max == 0
 
 
-def test_a_successor_makes_its_gang_run_longer_and_another_late_member_comes_later(sqlite_store):
-    story = Story(sqlite_store, *nodes(3), *job("g", 8, 2)).then(10).delete("g-1")
+def test_replacement_pod_extends_gang_run_time_and_extra_pod_arrives_later(sqlite_store):
+    story = LiveRun(sqlite_store, *nodes(3), *job("g", 8, 2)).then(10).delete("g-1")
     story.then(5, pod("g-2", gpu=8, group="g")).then(5, pod("g-3", gpu=8, group="g")).then(30)
     load = story.delete("g-0").delete("g-2").delete("g-3").load()
     assert run_times(load) == {"g": [50]}
     assert [(each.after_us, each.run_us) for each in load.jobs[0].later] == [(20 * SECOND, 30 * SECOND)]
 
 
-def test_a_job_waits_for_all_its_pods_and_later_ones_only_take_room(sqlite_store):
+def test_job_wait_covers_initial_pods_and_later_pods_only_use_capacity(sqlite_store):
     one, two, late = (owned(*job(f"j-{n}", 8, runs=s), batch_job("j")) for n, s in enumerate((300, 10, 40)))
-    story = Story(sqlite_store, *nodes(2), *job("first", 8, runs=100), one, two).then(150, late)
+    story = LiveRun(sqlite_store, *nodes(2), *job("first", 8, runs=100), one, two).then(150, late)
     load = story.then(10, *job("next", 8, runs=1)).then(500).load()
     assert_has_the_jobs_of_the_report(load, story.cluster)
     assert [each.waited_us / SECOND for each in load.jobs] == [0, 100, 30]
@@ -200,8 +202,8 @@ def test_a_job_waits_for_all_its_pods_and_later_ones_only_take_room(sqlite_store
     assert (run(load, count=3).jobs, run(load, count=3).wait_seconds.max) == (3, 0)
 
 
-def test_a_gated_job_is_submitted_when_its_gates_go_and_has_waited_until_then(sqlite_store):
-    story = Story(
+def test_gated_job_is_submitted_at_ungating_and_gated_time_counts_as_wait(sqlite_store):
+    story = LiveRun(
         sqlite_store, *nodes(1), pod("a", gates=["example.com/x"]), pod("b", gates=["example.com/x"])
     )
     load = story.then(0, pod("orphan", group="none")).then(30, pod("a")).load()
@@ -212,8 +214,8 @@ def test_a_gated_job_is_submitted_when_its_gates_go_and_has_waited_until_then(sq
     assert sorted(load.left_out.values()) == [1, 1]
 
 
-def test_a_victim_runs_again_from_its_start(sqlite_store):
-    story = Story(sqlite_store, priority_class("high", 100), *nodes(1), *job("low", 8, runs=100))
+def test_preempted_job_restarts_with_its_full_run_time(sqlite_store):
+    story = LiveRun(sqlite_store, priority_class("high", 100), *nodes(1), *job("low", 8, runs=100))
     story.then(10, *job("vip", 8, runs=20, terminationGracePeriodSeconds=0, **HIGH)).then(
         55, *job("last", 8, runs=1)
     )
@@ -226,19 +228,19 @@ def test_added_nodes_get_the_pods_of_daemon_sets(sqlite_store):
     daemon["metadata"]["ownerReferences"] = [
         {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "d", "uid": "d"}
     ]
-    load = Story(sqlite_store, *nodes(1), daemon, *job("whole", 8, runs=1), *job("most", 7, runs=1)).load()
+    load = LiveRun(sqlite_store, *nodes(1), daemon, *job("whole", 8, runs=1), *job("most", 7, runs=1)).load()
     assert (run(load, count=3).jobs, run(load, count=3).never_started) == (2, 1)
 
 
-def test_only_nodes_of_one_kind_vary(sqlite_store):
-    load = Story(sqlite_store, *nodes(2, per_rack=1), node("plain"), *job("a", 8, 3, runs=1)).load()
+def test_cluster_with_several_node_kinds_needs_like_to_pick_the_pool(sqlite_store):
+    load = LiveRun(sqlite_store, *nodes(2, per_rack=1), node("plain"), *job("a", 8, 3, runs=1)).load()
     with pytest.raises(CannotPlan, match=r"2 kinds of node: say with --like .* n0 \(2 like it\), plain"):
         pool_of_nodes_like(load, None)
     assert [run(load, count=count, like="n1").never_started for count in (2, 3)] == [1, 0]
 
 
 def test_a_job_that_fits_no_node_is_left_out(sqlite_store):
-    story = Story(sqlite_store, *nodes(1), *job("huge", 9))
+    story = LiveRun(sqlite_store, *nodes(1), *job("huge", 9))
     with pytest.raises(CannotPlan, match=r"no job to plan with .*; 1 fit no node, such as Pod/default/huge"):
         drop_jobs_fitting_no_node(story.load())
     assert (
@@ -249,7 +251,7 @@ def test_a_job_that_fits_no_node_is_left_out(sqlite_store):
 
 @pytest.mark.parametrize("first", [1, 17, 40, 300])
 @pytest.mark.parametrize("missed", [set(), {41, 44}, set(range(1000))])
-def test_the_search_ends_with_a_number_that_is_enough_and_one_fewer_that_is_not(first, missed):
+def test_node_count_search_ends_where_one_node_fewer_misses_the_goal(first, missed):
     met = {}
     wanted = [first]
     while wanted:
@@ -267,5 +269,5 @@ def test_the_search_ends_with_a_number_that_is_enough_and_one_fewer_that_is_not(
 
 
 def test_a_goal_is_not_met_while_a_job_never_starts(sqlite_store):
-    load = Story(sqlite_store, *nodes(1), *job("a", 8, 2, runs=1), *job("b", 1, runs=1)).load()
+    load = LiveRun(sqlite_store, *nodes(1), *job("a", 8, 2, runs=1), *job("b", 1, runs=1)).load()
     assert [WaitGoal("max", 60).is_met_by(run(load, count=count)) for count in (1, 3)] == [False, True]

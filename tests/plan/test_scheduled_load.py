@@ -7,10 +7,10 @@ from ganger.plan.run import run_load
 from support.objects.leaders import job_of_set
 from tests.schedule.test_followers import Racks
 from tests.schedule.test_gang_terms import DELETED, Gang
-from tests.schedule.test_rules import stored
+from tests.schedule.test_rules import stored_cluster
 
 
-def test_a_gang_that_is_deleted_while_it_waits_keeps_its_pods(sqlite_store):
+def test_gang_deleted_while_pending_has_all_its_pods_in_the_load(sqlite_store):
     world = Gang(gpus=3)
     pods = world.pods("g")
     world.see(*pods)
@@ -18,17 +18,17 @@ def test_a_gang_that_is_deleted_while_it_waits_keeps_its_pods(sqlite_store):
     for each in pods:
         world.see({**each, "metadata": each["metadata"] | DELETED})
     world.see(*pods, change="DELETED")
-    (job,) = read_load_from_store(stored(world, sqlite_store), None, None).jobs
+    (job,) = read_load_from_store(stored_cluster(world, sqlite_store), None, None).jobs
     assert [(each.count, each.group) for each in job.pods] == [(4, 0)]
 
 
-def test_leaders_go_to_the_racks_of_their_followers(sqlite_store):
+def test_jobset_leader_gets_the_rack_node_selector_of_its_followers(sqlite_store):
     world, units = Racks(), [job_of_set("train", 3, index=n, replicas=2) for n in range(2)]
     too_large = job_of_set("large", 4)
     world.see(too_large.job, too_large.leader, *(each.job for each in units))
     assert world.bind(*(each.leader for each in units)) == ["b1", "c1"]
     world.bind(*units[0].followers("b"), *units[1].followers("c"))
-    load = read_load_from_store(stored(world, sqlite_store), None, None)
+    load = read_load_from_store(stored_cluster(world, sqlite_store), None, None)
     racks = {
         job.name: [value for each in job.pods for _, value in load.pod_shapes()[each.template].node_selector]
         for job in load.jobs

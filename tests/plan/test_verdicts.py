@@ -13,7 +13,7 @@ from ganger.simulate.trace_jobs import GPU_MODEL
 from ganger.testing.manifests import node, pod
 from support.objects.gpu_cluster import job, nodes
 from support.questions.goals import TraceJob, answer, load_of
-from tests.plan.test_runs import Story
+from tests.plan.test_runs import LiveRun
 
 MIXED = [TraceJob(model="H100"), TraceJob(model="A100"), TraceJob(), TraceJob(gpus=0)]
 
@@ -27,12 +27,12 @@ MIXED = [TraceJob(model="H100"), TraceJob(model="A100"), TraceJob(), TraceJob(gp
         pytest.param(MIXED[1::2], "h100", ((), (0,), (1,)), id="no GPU job can use the nodes"),
     ],
 )
-def test_the_sets_of_jobs(jobs, like, expected):
+def test_job_sets_splits_jobs_by_gpu_use_and_fit_to_the_node_pool(jobs, like, expected):
     load = load_of(jobs)
     assert split_jobs_for_goal(load, pool_of_nodes_like(load, like))[:3] == expected
 
 
-def test_a_job_whose_queue_has_no_flavor_of_the_nodes_is_elsewhere():
+def test_job_whose_queue_has_no_flavor_for_the_pool_is_not_counted():
     def change(kind, name, spec):
         manifest = {"apiVersion": "kueue.x-k8s.io/v1beta2", "kind": kind, "metadata": {"name": name}}
         return KueueChange(0, kind, name, canonical_json({**manifest, "spec": spec}))
@@ -66,7 +66,7 @@ def test_a_job_whose_queue_has_no_flavor_of_the_nodes_is_elsewhere():
         pytest.param(None, None, 60, False, id="never starts in either"),
     ],
 )
-def test_far_from_the_record(real, ran, limit, is_far):
+def test_run_is_flagged_when_its_waits_differ_much_from_recorded_waits(real, ran, limit, is_far):
     load = load_of([TraceJob(wait_s=real)])
     load = replace(load, end_us=load.begin_us + 1000 * SECOND)
     compared = compare_with_record(load, [0], {} if ran is None else {0: ran * SECOND}, "queue")
@@ -74,7 +74,7 @@ def test_far_from_the_record(real, ran, limit, is_far):
 
 
 @pytest.mark.parametrize(("deleted_after_s", "needed"), [(10, 1), (90, 2)])
-def test_a_job_that_was_deleted_while_it_waited_counts_if_it_waited_too_long(deleted_after_s, needed):
+def test_job_deleted_while_pending_counts_only_if_wait_exceeded_goal(deleted_after_s, needed):
     load = load_of([TraceJob(model="H100")] * 2)
     second = replace(load.jobs[1], deleted_after_us=deleted_after_s * SECOND)
     assert answer(replace(load, jobs=(load.jobs[0], second)), WaitGoal("p95", 60)).nodes == needed
@@ -92,15 +92,15 @@ def test_a_job_that_was_deleted_while_it_waited_counts_if_it_waited_too_long(del
         ),
     ],
 )
-def test_what_a_run_lacks_of_a_store(sqlite_store, other, reason):
-    load = Story(sqlite_store, *nodes(1), *job("a", 1, runs=5), other).then(10).load()
+def test_gated_or_fractional_gpu_pods_give_a_doubt_and_no_node_count(sqlite_store, other, reason):
+    load = LiveRun(sqlite_store, *nodes(1), *job("a", 1, runs=5), other).then(10).load()
     found = answer(load, WaitGoal("p95", 60), like="n0")
     assert [reason in each.message for each in found.doubts] == ([True] if reason else [])
     assert found.nodes == (None if reason else 1)
 
 
-def test_the_record_is_compared_with_a_run_whose_nodes_come_when_they_came(sqlite_store):
-    story = Story(sqlite_store, *nodes(1), *job("a", 8, runs=900), *job("b", 8, runs=900))
+def test_node_added_during_the_record_raises_no_doubt_about_the_plan(sqlite_store):
+    story = LiveRun(sqlite_store, *nodes(1), *job("a", 8, runs=900), *job("b", 8, runs=900))
     load = story.then(600, nodes(2)[1]).then(2000).load()
     found = answer(load, WaitGoal("p95", 60), like="n0")
     assert (found.nodes, found.doubts) == (2, ())
@@ -115,8 +115,8 @@ def test_the_record_is_compared_with_a_run_whose_nodes_come_when_they_came(sqlit
         pytest.param(WaitGoal("max", 10), 0, False, id="starts on a further node"),
     ],
 )
-def test_a_wait_that_outlasts_the_record_is_not_known(sqlite_store, goal, others, is_unknown):
-    story = Story(sqlite_store, *nodes(1))
+def test_node_count_is_unknown_if_goal_depends_on_a_still_waiting_job(sqlite_store, goal, others, is_unknown):
+    story = LiveRun(sqlite_store, *nodes(1))
     for number in range(others + 1):
         story.then(0, *job(f"short-{number}", 8, runs=1)).then(2)
     story.then(0, *job("runs", 8)).then(5, *job("stuck", 8))
@@ -130,11 +130,11 @@ def test_a_job_that_selects_one_of_the_nodes_by_name_is_counted(sqlite_store):
     first, second = nodes(2)
     second["metadata"]["labels"]["kubernetes.io/hostname"] = "n1"
     pinned = pod("p", gpu=1, nodeSelector={"kubernetes.io/hostname": "n1"})
-    load = Story(sqlite_store, first, second, node("other"), pinned).then(10).load()
+    load = LiveRun(sqlite_store, first, second, node("other"), pinned).then(10).load()
     assert split_jobs_for_goal(load, pool_of_nodes_like(load, "n1")).counted == (0,)
 
 
-def test_a_record_that_missed_the_goal_by_a_few_seconds_is_named():
+def test_plan_notes_that_recorded_wait_narrowly_missed_the_goal():
     found = answer(load_of([TraceJob(model="H100", wait_s=8)]), WaitGoal("max", 5))
     assert found.nodes == 1
     assert "0s in the run, but it was 8s, which misses the goal" in found.notes[0]

@@ -15,7 +15,7 @@ def test_a_benchmark_can_be_imported(name: str) -> None:
 
 
 @pytest.mark.parametrize(("only", "shown"), [("cycle", ["1.40", "1.20"]), ("P16", ["1.40"])])
-def test_a_module_or_a_row_is_printed_without_its_id(
+def test_selected_benchmark_module_or_row_is_printed_without_row_ids(
     only: str, shown: list[str], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     rows = [Row("P16", "a gang", "append", 1.4, THE_COST), Row("P19", "a queue", "none", 1.2, THE_COST)]
@@ -26,7 +26,7 @@ def test_a_module_or_a_row_is_printed_without_its_id(
     assert not re.search(r"P\d", table)
 
 
-def test_a_module_runs_without_its_large_one(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_selecting_a_benchmark_does_not_run_its_large_variant(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("benchmarks.why.measure", list)
     monkeypatch.setattr("benchmarks.why_large.measure", lambda: pytest.fail("it needs 3 GB of disk"))
     assert main(["why"]) == 0

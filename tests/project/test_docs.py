@@ -1,4 +1,4 @@
-"""What the docs list is what the code has."""
+"""The lists and tables of the docs match the code."""
 
 import re
 from collections.abc import Iterator
@@ -43,7 +43,7 @@ DOCS = REPO / "docs"
 _ROW = re.compile(r"^\| `(\w+)` \| ([^|]*) \|", re.MULTILINE)
 
 
-def _documented() -> dict[str, list[str]]:
+def _documented_events() -> dict[str, list[str]]:
     text = (DOCS / "events.md").read_text(encoding="utf-8")
     (kinds,) = re.findall(r"KIND is one of ([^.]+)\.", text)
     return {
@@ -76,7 +76,7 @@ _PARTS: dict[str, type[msgspec.Struct]] = {
 }
 
 
-def test_the_role_in_the_docs_allows_to_list_what_is_needed() -> None:
+def test_documented_cli_role_grants_list_and_watch_on_needed_resources() -> None:
     assert "](../deploy/cli-role.yaml)" in (DOCS / "cli.md").read_text(encoding="utf-8")
     rules = yaml.safe_load((REPO / "deploy" / "cli-role.yaml").read_text(encoding="utf-8"))["rules"]
     lease = rules.pop()
@@ -96,7 +96,7 @@ def test_an_index_links_to_every_page(index: str, pattern: str) -> None:
     assert [page for page in pages if f"]({page})" not in text] == []
 
 
-def test_a_link_to_a_section_finds_it() -> None:
+def test_every_markdown_section_link_has_an_existing_anchor() -> None:
     dead = []
     for page in (*REPO.glob("*.md"), *DOCS.rglob("*.md"), *(REPO / "examples").rglob("*.md")):
         for path, anchor in re.findall(r"\]\(([\w./-]*)#([^)]+)\)", page.read_text(encoding="utf-8")):
@@ -113,7 +113,7 @@ def _anchors(page: Path) -> set[str]:
     return made | set(re.findall(r'<a id="([^"]+)"', text))
 
 
-def test_no_page_installs_ganger_from_an_index() -> None:
+def test_no_docs_page_installs_ganger_from_a_package_index() -> None:
     """A package with that name in an index is not this project."""
     install = re.compile(r"(?:pipx?|uv tool) install\s+(?:-\S+\s+)*['\"]?ganger\b")
     pages = (*REPO.glob("*.md"), *DOCS.rglob("*.md"), *(REPO / "examples").rglob("*.md"))
@@ -121,16 +121,16 @@ def test_no_page_installs_ganger_from_an_index() -> None:
 
 
 def test_the_docs_list_every_event() -> None:
-    assert set(_documented()) == {*PAYLOADS, *_PARTS}
+    assert set(_documented_events()) == {*PAYLOADS, *_PARTS}
 
 
 @pytest.mark.parametrize("name", [*PAYLOADS, *_PARTS])
 def test_the_docs_list_every_field_of_an_event(name: str) -> None:
     fields = ({**PAYLOADS, **_PARTS})[name].__struct_encode_fields__
-    assert _documented()[name] == list(fields)
+    assert _documented_events()[name] == list(fields)
 
 
-def test_the_docs_say_of_every_plugin_what_can_be_configured() -> None:
+def test_documented_filter_plugins_and_score_weights_match_the_code() -> None:
     text = (DOCS / "compatibility.md").read_text(encoding="utf-8")
     table = text.partition("## Configuration")[2].partition("\n## ")[0]
     rows = re.findall(r"^\| ([\w, ]+) \| ([^|]+) \| ([^|]+) \|", table, flags=re.MULTILINE)
@@ -141,7 +141,7 @@ def test_the_docs_say_of_every_plugin_what_can_be_configured() -> None:
     assert weighted == {score.name: getattr(Weights(), score.weight) for score in SCORES}
 
 
-def test_the_docs_say_what_is_set_for_postgresql() -> None:
+def test_documented_postgresql_connection_settings_match_the_code() -> None:
     text = (DOCS / "storage.md").read_text(encoding="utf-8")
     rows = dict(re.findall(r"^\| `(\w+)` \| (\w+) \|", text, flags=re.MULTILINE))
     name = LIBPQ_DEFAULTS["fallback_application_name"]
@@ -150,7 +150,7 @@ def test_the_docs_say_what_is_set_for_postgresql() -> None:
     assert f"at most {POOL_SIZE + AUTOCOMMIT_POOL_SIZE + 1} connections" in text
 
 
-def _compatibility() -> dict[str, str]:
+def _compatibility_sections() -> dict[str, str]:
     """The parts of compatibility.md, by their headings."""
     text = (DOCS / "compatibility.md").read_text(encoding="utf-8")
     _, *parts = re.split(r"^##+ (.*)$", text, flags=re.MULTILINE)
@@ -159,7 +159,7 @@ def _compatibility() -> dict[str, str]:
 
 def _listed_fields(kind: str) -> list[str]:
     """The fields of `kind` that have a row, those of `metadata` apart."""
-    parts = _compatibility()
+    parts = _compatibility_sections()
     if kind in ("Pod", "Node"):
         rows = re.findall(r"^\| (`.*?) \|", parts[kind], re.MULTILINE)
     elif kind in ("PodGroup", "CompositePodGroup"):
@@ -181,7 +181,7 @@ def _fields(kind: str) -> Iterator[str]:
 
 
 @pytest.mark.parametrize("kind", [kind.name for kind in KINDS])
-def test_the_docs_say_of_every_field_what_it_does(kind: str) -> None:
+def test_compatibility_page_lists_every_field_of_each_kind_once(kind: str) -> None:
     listed = _listed_fields(kind)
     assert len(listed) == len(set(listed))
     if kind == "CompositePodGroup":
@@ -190,18 +190,18 @@ def test_the_docs_say_of_every_field_what_it_does(kind: str) -> None:
         assert set(_fields(kind)) == set(listed)
 
 
-def test_a_field_that_is_warned_about_for_good_is_said_to_be() -> None:
-    rows = re.findall(r"^\| (`.*?) \| warned", _compatibility()["Pod"], re.MULTILINE)
+def test_ignored_pod_spec_fields_are_documented_as_warned() -> None:
+    rows = re.findall(r"^\| (`.*?) \| warned", _compatibility_sections()["Pod"], re.MULTILINE)
     assert re.findall(r"`spec\.([^`]+)`", " ".join(rows)) == list(IGNORED_IN_POD_SPEC)
 
 
 def test_the_docs_name_every_filter_and_score() -> None:
-    plugins = _compatibility()["Plugins"]
+    plugins = _compatibility_sections()["Plugins"]
     names = (*FILTER_NAMES, *(score.name for score in SCORES))
     assert [name for name in names if name not in plugins] == []
 
 
-def test_every_row_says_how_it_is_here() -> None:
+def test_every_compatibility_table_row_has_an_allowed_status_word() -> None:
     words = {"same", "pinned", "different", "no"}
     uses = {"decides", "checked", "kept", "written", "warned"}
     for heading, allowed in (
@@ -213,15 +213,17 @@ def test_every_row_says_how_it_is_here() -> None:
         ("PodGroup and CompositePodGroup", uses),
         ("Other kinds", uses),
     ):
-        rows = re.findall(r"^\| [^|]* \| ([^|]*) \| [^|]*\|$", _compatibility()[heading], re.MULTILINE)
+        rows = re.findall(
+            r"^\| [^|]* \| ([^|]*) \| [^|]*\|$", _compatibility_sections()[heading], re.MULTILINE
+        )
         said = {row.strip() for row in rows} - {"here", "---"}
         assert said
         assert said <= allowed, heading
-        lines = [line for line in _compatibility()[heading].splitlines() if line.startswith("|")]
+        lines = [line for line in _compatibility_sections()[heading].splitlines() if line.startswith("|")]
         assert len(rows) == len(lines), f"{heading}: a row has not three cells"
 
 
-def test_each_promise_names_the_tests_that_hold_it() -> None:
+def test_each_reliability_promise_cites_existing_tests_and_soak_scenarios() -> None:
     page = (DOCS / "reliability.md").read_text(encoding="utf-8")
     rows = [line.split(" | ") for line in page.splitlines() if line.startswith("| ") and "tests/" in line]
     assert len(rows) > 5

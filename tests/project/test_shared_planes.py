@@ -25,7 +25,7 @@ DEFINITION = {
 }
 
 
-def test_the_next_user_gets_the_same_server_without_any_change(tmp_path: Path) -> None:
+def test_shared_api_server_is_reused_and_reset_between_tests(tmp_path: Path) -> None:
     widget = {"apiVersion": "example.com/v1", "kind": "Widget", "metadata": {"name": "w"}}
     held = {"metadata": {"name": "held", "finalizers": ["example.com/hold"]}}
     label, merge = {"metadata": {"labels": {"a": "b"}}}, {"Content-Type": "application/merge-patch+json"}
@@ -47,7 +47,7 @@ def test_the_next_user_gets_the_same_server_without_any_change(tmp_path: Path) -
 
 
 @pytest.mark.slow
-def test_two_users_at_once_get_two_servers_which_end_when_idle(
+def test_concurrent_users_get_separate_api_servers_that_stop_when_idle(
     tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     folders = [tmp_path_factory.mktemp("user") for _ in range(2)]

@@ -1,4 +1,4 @@
-"""What pip puts on a machine: the whole package, from any clone, beside any other code."""
+"""pip installs the whole package, from any clone, and it works beside other code."""
 
 import os
 import re
@@ -61,7 +61,7 @@ def wheel(clone: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The wheel, built from the source archive of the clone."""
     out = tmp_path_factory.mktemp("wheel")
     build = "import sys, setuptools.build_meta as backend; backend.build_sdist(sys.argv[1])"
-    _run(Path(sys.executable), clone, "-c", build, str(out))
+    _run_python(Path(sys.executable), clone, "-c", build, str(out))
     (archive,) = out.glob("ganger-*.tar.gz")
     pip = [sys.executable, "-m", "pip", "wheel", "--no-cache-dir", *OFFLINE]
     subprocess.run([*pip, "--wheel-dir", out, archive], check=True)
@@ -77,19 +77,19 @@ def names(wheel: Path) -> Iterator[set[str]]:
 
 
 @pytest.mark.parametrize("folder", FOLDERS)
-def test_ganger_has_a_link_to(folder: str) -> None:
+def test_ganger_package_symlinks_each_top_level_source_folder(folder: str) -> None:
     assert (REPO / "ganger" / folder).is_dir(), (
         f"ganger/{folder} is a file, where git has a link: CONTRIBUTING.md says how to clone with links"
     )
     assert (REPO / "ganger" / folder).readlink() == Path("..", folder)
 
 
-def test_the_other_folders_of_ganger_are_real() -> None:
+def test_other_folders_of_ganger_are_real_directories_not_symlinks() -> None:
     assert sorted(path.name for path in (REPO / "ganger").iterdir() if path.is_symlink()) == FOLDERS
 
 
 @pytest.mark.parametrize("folder", [*FOLDERS, "ganger", "ganger_testing"])
-def test_wheel_has_every_file_of(folder: str, names: set[str]) -> None:
+def test_wheel_contains_every_file_of_each_source_folder(folder: str, names: set[str]) -> None:
     package = "ganger/" if folder in FOLDERS else ""
     ours = {
         f"{package}{path.relative_to(REPO).as_posix()}"
@@ -111,7 +111,7 @@ def test_wheel_has_a_subpackage_that_was_added_later(names: set[str]) -> None:
     assert f"ganger/{ADDED}" in names
 
 
-def test_what_is_made_up_for_tests_is_an_extra(wheel: Path, names: set[str]) -> None:
+def test_hypothesis_is_required_only_by_the_testing_extra(wheel: Path, names: set[str]) -> None:
     (name,) = [name for name in names if name.endswith(".dist-info/METADATA")]
     with zipfile.ZipFile(wheel) as opened:
         metadata = opened.read(name).decode()
@@ -145,7 +145,7 @@ def project(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def _run(python: Path, project: Path, *arguments: str) -> str:
+def _run_python(python: Path, project: Path, *arguments: str) -> str:
     """What Python prints, run in the project with no settings of ours."""
     run = subprocess.run(
         [python, *arguments], cwd=project, env={}, capture_output=True, text=True, check=False
@@ -154,7 +154,7 @@ def _run(python: Path, project: Path, *arguments: str) -> str:
     return run.stdout
 
 
-def _check_answer(python: Path, project: Path) -> None:
+def _check_why_command(python: Path, project: Path) -> None:
     """The installed command answers the question of the README."""
     command = [python.with_name("ganger"), "why", "llm", "-f", REPO / "examples/clusters/native.json"]
     run = subprocess.run(command, cwd=project, env={}, capture_output=True, text=True, check=False)
@@ -163,38 +163,38 @@ def _check_answer(python: Path, project: Path) -> None:
     assert "lower minCount to 2" in run.stdout
 
 
-def test_the_wheel_answers(installed: Path, project: Path) -> None:
-    _check_answer(installed, project)
+def test_ganger_why_works_when_installed_from_the_wheel(installed: Path, project: Path) -> None:
+    _check_why_command(installed, project)
 
 
 def test_the_python_examples_run_from_the_wheel(installed: Path, project: Path) -> None:
     shutil.copytree(REPO / "examples/incidents", project / "examples/incidents")
     (example,) = python_blocks(REPO / "README.md")
-    assert _run(installed, project, "-c", example).split() == re.findall(r"# (\w+)", example)
+    assert _run_python(installed, project, "-c", example).split() == re.findall(r"# (\w+)", example)
     (example,) = python_blocks(REPO / "docs/python.md")
-    first, attempt, *_, last = _run(installed, project, "-c", example).splitlines()
+    first, attempt, *_, last = _run_python(installed, project, "-c", example).splitlines()
     assert (first.split()[0], attempt, last) == ("Unschedulable", "33 unschedulable", "True")
 
 
 @pytest.mark.slow
-def test_what_pip_installs_from_git_answers(repository: Path, project: Path) -> None:
-    _check_answer(_install(project / "environment", f"git+{repository.as_uri()}"), project)
+def test_ganger_why_works_when_pip_installed_from_git(repository: Path, project: Path) -> None:
+    _check_why_command(_install(project / "environment", f"git+{repository.as_uri()}"), project)
 
 
 @pytest.mark.slow
-def test_an_editable_install_answers(clone: Path, project: Path) -> None:
-    _check_answer(_install(project / "environment", "--editable", str(clone)), project)
+def test_ganger_why_works_from_an_editable_install(clone: Path, project: Path) -> None:
+    _check_why_command(_install(project / "environment", "--editable", str(clone)), project)
 
 
 @pytest.mark.slow
-def test_what_an_earlier_build_has_left_is_not_installed(clone: Path, project: Path) -> None:
+def test_stale_files_of_an_earlier_build_are_not_installed(clone: Path, project: Path) -> None:
     stale = clone / "build/lib/ganger/domain/admission/documents/__init__.py"
     stale.parent.mkdir(parents=True, exist_ok=True)
     stale.write_text("raise ImportError('an earlier layout')\n")
     python = _install(project / "environment", str(clone))
-    assert _run(python, project, "-c", "import ganger.domain.admission.documents as each; print(each)").count(
-        "documents.py"
-    )
+    assert _run_python(
+        python, project, "-c", "import ganger.domain.admission.documents as each; print(each)"
+    ).count("documents.py")
 
 
 MIGRATE = """
@@ -208,19 +208,21 @@ print(schema_revision.__file__)
 """
 
 
-def test_what_is_installed_can_make_a_store(installed: Path, project: Path) -> None:
-    used = _run(installed, project, "-c", MIGRATE).strip()
+def test_installed_package_can_create_and_migrate_a_store(installed: Path, project: Path) -> None:
+    used = _run_python(installed, project, "-c", MIGRATE).strip()
     assert Path(used).is_relative_to(installed.parent.parent)
 
 
-def test_a_project_keeps_its_own_packages(installed: Path, project: Path) -> None:
+def test_install_does_not_shadow_user_packages_with_same_names(installed: Path, project: Path) -> None:
     imports = "\n".join(f"import {folder}, ganger.{folder}; print({folder}.OWNER)" for folder in FOLDERS)
-    assert _run(installed, project, "-c", imports).splitlines() == ["the project"] * len(FOLDERS)
+    assert _run_python(installed, project, "-c", imports).splitlines() == ["the project"] * len(FOLDERS)
 
 
 @pytest.mark.slow
 def test_every_example_of_the_testing_page_passes(installed: Path, project: Path) -> None:
     for number, example in enumerate(EXAMPLES):
         (project / f"test_{number}.py").write_text(example)
-    told = _run(installed, project, "-m", "pytest", "-q", "-p", "no:cacheprovider", "--rootdir", ".", ".")
+    told = _run_python(
+        installed, project, "-m", "pytest", "-q", "-p", "no:cacheprovider", "--rootdir", ".", "."
+    )
     assert f"{sum(example.count('def test_') for example in EXAMPLES)} passed" in told

@@ -39,7 +39,7 @@ def busy_cluster(seed, waiting):
 @example(busy_cluster(111, 12), 3)  # the first flavor of a job has too small nodes
 @example(busy_cluster(742, 5), 2)  # the job ahead needs the quota of a job that never runs
 @example(busy_cluster(2377, 2), 1)  # a later flavor has too small nodes
-def test_the_advice_agrees_with_brute_force(busy, index):
+def test_why_outlook_and_remedies_agree_with_brute_force(busy, index):
     own = busy.progress[busy.waiting[index % len(busy.waiting)].subject]
     with case_of(busy.objects, own.job.subject) as case:
         answer = why_job(case.cluster, case.ref, now=case.now, budget=SearchBudget(None))
@@ -47,7 +47,7 @@ def test_the_advice_agrees_with_brute_force(busy, index):
     assert not answer.would_help_failures
     for check in CHECKS:
         check(busy, own, answer)
-    check_list(busy, listed)
+    check_job_list(busy, listed)
 
 
 def running_jobs(busy):
@@ -65,15 +65,15 @@ def can_start(busy, waiting, deleted=()):
         return True
     while True:
         sums = BusySums(busy, gone)
-        starting = {each.job.subject for each in sums.waiting if is_next(sums, each)}
+        starting = {each.job.subject for each in sums.waiting if can_start_next(sums, each)}
         if waiting.job.subject in starting or not starting:
             return bool(starting)
         gone |= starting
 
 
-def is_next(sums, waiting):
+def can_start_next(sums, waiting):
     job = waiting.job
-    if sums.is_held(waiting) and job.team in sums.busy.strict:
+    if sums.is_gated(waiting) and job.team in sums.busy.strict:
         line = [each for each in sums.waiting if each.job.team == job.team and each.job.name <= job.name]
         waiting = sums.after_kueue(line)[-1]
         return bool(waiting.flavor) and sums.fits(waiting, 1)
@@ -83,7 +83,7 @@ def is_next(sums, waiting):
 def needs_idle_quota(busy, own):
     """Return True if the job, or one that it cannot pass, needs the quota of a job without running Pods."""
     sums, empty, team = BusySums(busy, running_jobs(busy)), BusySums(busy, busy.progress), own.job.team
-    held = [each for each in sums.waiting if sums.is_held(each) and each.job.team == team]
+    held = [each for each in sums.waiting if sums.is_gated(each) and each.job.team == team]
     jobs = (each.job for each in held if each == own or (team in busy.strict and is_ahead(busy, each, own)))
     return any(empty.flavor_for(job, empty.used) and not sums.flavor_for(job, sums.used) for job in jobs)
 
@@ -100,7 +100,7 @@ def is_ahead(busy, other, own):
 def jobs_ahead(busy, own):
     """Return the earlier or more urgent jobs that wait for the same quota or nodes, and can get them."""
     sums, empty = BusySums(busy), BusySums(busy, busy.progress)
-    is_held, team = sums.is_held(own), own.job.team
+    is_held, team = sums.is_gated(own), own.job.team
 
     def flavors(job):
         return {pool for pool in busy.pools_for(job) if empty.flavor_for(job._replace(pool=pool), empty.used)}
@@ -111,10 +111,10 @@ def jobs_ahead(busy, own):
         pools = (Counter(POOLS[pool]) for pool in sums.pools_of(other) if pool in sums.pools_of(own))
         return any(other.job.requests <= node for node in pools) and can_start(busy, other)
 
-    return [e for e in sums.waiting if sums.is_held(e) == is_held and is_ahead(busy, e, own) and competes(e)]
+    return [e for e in sums.waiting if sums.is_gated(e) == is_held and is_ahead(busy, e, own) and competes(e)]
 
 
-def after(busy, remedy, spared=None):
+def sums_after(busy, remedy, spared=None):
     """Return the sums after `remedy`. Kueue preempts whole jobs, so their Pods stand for them."""
     if remedy.kind == "addNodes":
         return BusySums(busy, (), remedy.subjects[0].removeprefix("Node/"), remedy.for_job)
@@ -144,8 +144,8 @@ def check_outlook(busy, own, answer):
     assert not waits or answer.would_help[0].kind == WAIT_FOR_JOBS
 
 
-def check_line(busy, own, answer):
-    """The wait gives the place in line, and a time only if nothing is left to chance."""
+def check_queue_position(busy, own, answer):
+    """Check that the wait remedy gives the queue position, and a time only if that is certain."""
     for wait in remedies_of(answer, WAIT_FOR_JOBS):
         ahead = len(jobs_ahead(busy, own))
         assert re.findall(r"behind (\d+) job", answer.findings[0].summary) == [str(ahead)][:ahead]
@@ -155,7 +155,7 @@ def check_line(busy, own, answer):
         assert wait.free_by == (rfc3339(max(ends) * SECOND) if has_time else UNSET)
 
 
-def check_jobs_in_the_way(busy, own, answer):
+def check_blocking_jobs(busy, own, answer):
     """The jobs to wait for or to delete are enough, and each of them is needed."""
     for remedy in remedies_of(answer, WAIT_FOR_JOBS, "delete"):
         if remedy.kind == WAIT_FOR_JOBS:
@@ -163,27 +163,29 @@ def check_jobs_in_the_way(busy, own, answer):
             assert set(remedy.subjects) <= ending
             assert remedy.subjects or BusySums(busy).fits(own) or not BusySums(busy, ending).fits(own)
         if remedy.subjects and not remedy.remains:
-            assert after(busy, remedy).fits(own)
+            assert sums_after(busy, remedy).fits(own)
             for spared in remedy.subjects:
                 others = set(remedy.subjects) - {spared}
-                assert not (after(busy, remedy, spared).fits(own) and can_start(busy, own, others)), spared
+                assert not (sums_after(busy, remedy, spared).fits(own) and can_start(busy, own, others)), (
+                    spared
+                )
 
 
 def check_new_nodes(busy, own, answer):
     """The job gets the fewest nodes of one kind. A second number serves the jobs ahead, too."""
     numbers = range(1, own.job.pods + 1)
     enough = (n for n in numbers for model in busy.nodes if BusySums(busy, (), model, n).fits(own))
-    least = None if BusySums(busy).is_held(own) else next(enough, None)
+    least = None if BusySums(busy).is_gated(own) else next(enough, None)
     remedies = [each for each in remedies_of(answer, "addNodes") if each.proved]
     assert least is None or [each.for_job for each in remedies] == [least]
     for remedy in remedies:
         model = remedy.subjects[0].removeprefix("Node/")
-        assert after(busy, remedy).fits(own)
+        assert sums_after(busy, remedy).fits(own)
         assert (f"to rack {busy.nodes[model][RACK]}" in remedy.change) == own.job.needs_rack
         for number in map(int, re.findall(r"(\d+) to serve the jobs ahead", remedy.change)):
             assert remedy.for_job < number < len(busy.nodes)
             sums = BusySums(busy, (), model, number)
-            ahead = [each for each in sums.waiting if is_ahead(busy, each, own) and not sums.is_held(each)]
+            ahead = [each for each in sums.waiting if is_ahead(busy, each, own) and not sums.is_gated(each)]
             assert not sums.can_lose_room(own, ahead[:MOST_ENUMERATED])
 
 
@@ -191,14 +193,14 @@ def check_rivals(busy, own, answer):
     """No rival can spoil a tested remedy that names none. One that stops work in vain is a detail."""
     for remedy in remedies_of(answer, WAIT_FOR_JOBS, "addNodes", "delete"):
         if remedy.proved and not remedy.rivals:
-            sums = after(busy, remedy)
+            sums = sums_after(busy, remedy)
             assert not sums.can_lose_room(own, [each for each in sums.waiting if each != own]), remedy.change
     for remedy in answer.would_help:
         if remedy.rivals and remedy.kind != WAIT_FOR_JOBS and (remedy.evicts or remedy.kind == "delete"):
             assert remedy.level == 2
 
 
-def check_list(busy, listed):
+def check_job_list(busy, listed):
     """The list of all jobs does not tell a job to wait that cannot start."""
     assert len(listed) == len(busy.waiting)
     for each in listed:
@@ -206,4 +208,4 @@ def check_list(busy, listed):
             assert can_start(busy, busy.progress[each.job.subject]), each.job.subject
 
 
-CHECKS = (check_outlook, check_line, check_jobs_in_the_way, check_new_nodes, check_rivals)
+CHECKS = (check_outlook, check_queue_position, check_blocking_jobs, check_new_nodes, check_rivals)

@@ -1,4 +1,4 @@
-"""Whatever happens in a cluster with volumes and devices, a decision is whole and the log says it all."""
+"""In a cluster with volumes and devices, each decision is atomic and the log has all of it."""
 
 from collections import Counter
 from random import Random
@@ -34,7 +34,7 @@ PAUSES = (0, 11, 11, 11, 601)
 @pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("seed", range(rounds(3, ci=12)))
 @pytest.mark.parametrize("policy", POLICIES)
-def test_every_decision_is_whole_and_takes_nothing_twice(seed: int, policy: str) -> None:
+def test_decisions_are_atomic_and_never_allocate_a_device_or_volume_twice(seed: int, policy: str) -> None:
     random, cluster = Random(seed), MemoryCluster()
     for action in random_changes(random, 14):
         if policy == GPU and isinstance(action, ConfigureScheduler):
@@ -43,17 +43,17 @@ def test_every_decision_is_whole_and_takes_nothing_twice(seed: int, policy: str)
         assert perform(action, cluster) or not isinstance(action, Apply) or len(action.manifests) == 1
         cluster.wait(random.choice(PAUSES))
         while decision := decide(cluster.run_kubelet_and_controllers().state, cluster.now):
-            assert decide_without_kept_answers(copy_state(cluster.state), cluster.now) == decision
+            assert decide_without_cache(copy_state(cluster.state), cluster.now) == decision
             cluster.append(*decision.payloads)
-            check_whole(cluster.state, decision)
-            check_nothing_twice(cluster.state)
+            check_atomic(cluster.state, decision)
+            check_no_double_allocation(cluster.state)
         assert missed_retries(cluster.state, cluster.now) == []
         assert encode_state(fold(restored, cluster.events[restored.position :])) == encode_state(
             cluster.state
         )
 
 
-def decide_without_kept_answers(state: State, now: int) -> Decision | None:
+def decide_without_cache(state: State, now: int) -> Decision | None:
     def ask_again(usage: ClaimUsage, plugin: str, demand: object) -> NodeAnswers:
         return NodeAnswers(plugin, usage._cycles[plugin], demand, usage._columns)
 
@@ -61,7 +61,7 @@ def decide_without_kept_answers(state: State, now: int) -> Decision | None:
         return decide(state, now)
 
 
-def check_whole(state: State, decision: Decision) -> None:
+def check_atomic(state: State, decision: Decision) -> None:
     pods = [state.pods[each.pod] for each in decision.bindings]
     groups = [state.groups[pod.group] for pod in pods if pod.group]
     assert all(len(state.members_of(group.key).bound) >= group.min_count for group in groups)
@@ -82,7 +82,7 @@ def check_whole(state: State, decision: Decision) -> None:
         assert any(one.allocation and one.is_available_on(state.nodes.facts(str(pod.node))) for one in own)
 
 
-def check_nothing_twice(state: State) -> None:
+def check_no_double_allocation(state: State) -> None:
     devices = [device.device_id for claim in state.devices.claims.values() for device in claim.devices]
     volumes = [claim.volume for claim in state.volumes.claims.values() if claim.volume]
     claims = [volume.claim_uid for volume in state.volumes.volumes.values() if volume.claim]
@@ -95,22 +95,22 @@ def check_nothing_twice(state: State) -> None:
 
 
 @pytest.mark.parametrize("seed", range(rounds(1, ci=3)))
-def test_a_log_with_claims_is_replayed_and_pruned(sqlite_store: Store, seed: int) -> None:
+def test_log_with_claims_replays_to_the_same_state_after_pruning(sqlite_store: Store, seed: int) -> None:
     random, machine = Random(seed), ClusterMachine(sqlite_store)
     for action in random_changes(random, 10):
         perform(action, machine)
         machine.worker.advance(machine.clock, machine.clock.now() + random.choice(PAUSES) * SECOND)
     machine.worker.settle(machine.clock)
-    before = present(machine.cluster)
+    before = observable_state(machine.cluster)
     for key in machine.state.pods:
         why(machine.cluster, POD, key, level=3)  # it repeats the attempt Pod by Pod
     for position in (0, machine.state.position // 2, machine.state.position):
         prune(machine.cluster, position)
         machine.open()
         assert replay(StoredLog(machine.cluster.log)).same
-        assert present(machine.cluster) == before
+        assert observable_state(machine.cluster) == before
 
 
-def present(cluster: Cluster) -> list[object]:
+def observable_state(cluster: Cluster) -> list[object]:
     attempts = [why(cluster, POD, key, level=0).attempt for key in cluster.state.pods]
     return [encode_state(cluster.state), [cluster.list_objects(kind) for kind in KINDS], attempts]

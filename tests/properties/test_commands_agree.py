@@ -1,6 +1,6 @@
 """All commands agree on each job's GPUs, stage and start.
 
-`support.comparing.accounts` has the rules by which they rightly differ.
+`support.comparing.command_agreement` has the rules by which they rightly differ.
 """
 
 from pathlib import Path
@@ -11,10 +11,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ganger.domain.gpus.cards import CARD, to_card_count
-from support.comparing.accounts import disagreements, jobs_of, metrics_of
+from support.comparing.command_agreement import disagreements, jobs_of, metrics_of
 from support.objects.build import Manifest
 from support.objects.job_objects import owned
-from support.objects.mixed_gpus import WAYS, job_with, supply
+from support.objects.mixed_gpus import WAYS, job_with, node_objects
 from support.objects.saved import saved_clusters
 from support.questions.creating import CREATED, thing
 from support.running.observed import FOREIGN, added, observed, read_changes
@@ -29,7 +29,7 @@ ALWAYS = [
 
 
 @pytest.mark.parametrize("name", dict.fromkeys([*ALWAYS, *sample(SAVED, every=12)]))
-def test_saved_clusters(name: str, tmp_path: Path) -> None:
+def test_commands_agree_on_gpus_stage_and_start_in_saved_clusters(name: str, tmp_path: Path) -> None:
     with observed(tmp_path, added(*SAVED[name]), listed=True) as cluster:
         assert disagreements(cluster) == []
 
@@ -37,17 +37,17 @@ def test_saved_clusters(name: str, tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "path", sample(sorted(FOREIGN.glob("*/*.jsonl*")), every=5), ids=lambda path: path.name
 )
-def test_records(path: Path, tmp_path: Path) -> None:
+def test_commands_agree_on_gpus_stage_and_start_in_recorded_clusters(path: Path, tmp_path: Path) -> None:
     with observed(tmp_path, read_changes(path)) as cluster:
         assert disagreements(cluster) == []
 
 
-def test_a_wait_for_a_queue_of_kai_is_in_a_queue(tmp_path: Path) -> None:
+def test_job_over_its_kai_queue_limit_has_stage_queued(tmp_path: Path) -> None:
     with observed(tmp_path, added(*SAVED["gangs/kai-dra-over-limit.json.gz"]), listed=True) as cluster:
         assert [job.row.stage for job in jobs_of(cluster) if job.listed] == ["queued"]
 
 
-def test_a_container_that_begins_at_last_starts_its_job(tmp_path: Path) -> None:
+def test_job_counts_as_started_once_container_runs_after_start_error(tmp_path: Path) -> None:
     job, pod = job_with("whole", "a", 1, "Running")
     error = {"exitCode": 128, "reason": "StartError", "startedAt": "1970-01-01T00:00:00Z"}
     states = [{"terminated": error}, {"running": {"startedAt": CREATED}}]
@@ -55,7 +55,7 @@ def test_a_container_that_begins_at_last_starts_its_job(tmp_path: Path) -> None:
         pod | {"status": pod["status"] | {"containerStatuses": [{"name": "c", "state": each}]}}
         for each in states
     ]
-    changes = [*added(*supply("whole"), job, pods[0]), {"type": "MODIFIED", "object": pods[1]}]
+    changes = [*added(*node_objects("whole"), job, pods[0]), {"type": "MODIFIED", "object": pods[1]}]
     for last, stage in ((-1, "starting"), (None, "running")):
         with observed(tmp_path, changes[:last]) as cluster:
             assert [(each.row.stage, bool(each.row.started)) for each in jobs_of(cluster)] == [
@@ -67,8 +67,8 @@ def test_a_container_that_begins_at_last_starts_its_job(tmp_path: Path) -> None:
 # Generated clusters
 
 
-def _in_kueue(job: Manifest, *, is_admitted: bool) -> Manifest:
-    """Its Workload."""
+def _kueue_workload(job: Manifest, *, is_admitted: bool) -> Manifest:
+    """Label `job` for Kueue, and return its Workload."""
     spec = job["spec"]
     job["metadata"]["labels"]["kueue.x-k8s.io/queue-name"] = "main"
     pods = {"name": "main", "count": spec["parallelism"], "template": spec["template"]}
@@ -100,15 +100,17 @@ def jobs(draw: st.DrawFn, name: str) -> tuple[str, list[Manifest], tuple[float, 
     phases = [draw(st.sampled_from(others if index else first)) for index in range(count if first else 0)]
     objects = job_with(way, name, count, *filter(None, phases), suspend=stage == "queued")
     if draw(st.booleans()):
-        objects.append(_in_kueue(objects[0], is_admitted=stage != "queued"))
+        objects.append(_kueue_workload(objects[0], is_admitted=stage != "queued"))
     return way, objects, (to_card_count(int(WAYS[way].of(count) * CARD)), stage, stage == "running")
 
 
 @settings(max_examples=rounds(20, ci=300), deadline=None)
 @given(st.tuples(*map(jobs, "abcd")), st.booleans())
-def test_mixed_clusters(drawn: tuple[tuple[str, list[Manifest], object], ...], is_listed: bool) -> None:
+def test_commands_report_true_gpus_stage_and_start_in_generated_clusters(
+    drawn: tuple[tuple[str, list[Manifest], object], ...], is_listed: bool
+) -> None:
     ways = sorted({way for way, _, _ in drawn})
-    shared = {(each["kind"], each["metadata"]["name"]): each for way in ways for each in supply(way)}
+    shared = {(each["kind"], each["metadata"]["name"]): each for way in ways for each in node_objects(way)}
     changes = added(*shared.values(), *(each for _, objects, _ in drawn for each in objects))
     with TemporaryDirectory() as folder, observed(Path(folder), changes, listed=is_listed) as cluster:
         found = jobs_of(cluster)

@@ -1,4 +1,4 @@
-"""What holds of every eviction, in small crowded clusters with random priorities, groups and budgets."""
+"""Invariants of every eviction, in small crowded clusters with random priorities, groups and budgets."""
 
 from collections.abc import Sequence
 from itertools import count
@@ -15,16 +15,16 @@ from ganger.domain.scheduling.victims import unit_priority
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import copy_state, decode_state, encode_state
 from ganger.domain.state.state import State
-from support.comparing.promises import check_not_in_vain
-from support.objects.books import MemoryCluster, missed_retries
+from support.comparing.decision_invariants import check_preemption_helps
 from support.objects.build import Manifest, group, node, pod
+from support.objects.memory_clusters import MemoryCluster, missed_retries
 
 CLASSES = {"low": 10, "mid": 20, "high": 30}
 NODES = ("n0", "n1", "n2")
 HOST, ZONE = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
 
 
-def _class(name: str) -> Manifest:
+def _priority_class(name: str) -> Manifest:
     return {
         "apiVersion": "scheduling.k8s.io/v1",
         "kind": "PriorityClass",
@@ -42,24 +42,24 @@ def _budget(name: str, app: str, least: int | str) -> Manifest:
     }
 
 
-def _rule(kind: str, app: str, key: str) -> Manifest:
+def _affinity(kind: str, app: str, key: str) -> Manifest:
     term = {"labelSelector": {"matchLabels": {"app": app}}, "topologyKey": key}
     return {"affinity": {kind: {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}}
 
 
-def _evenly(app: str, key: str) -> Manifest:
+def _spread(app: str, key: str) -> Manifest:
     rule = {"topologyKey": key, "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"}
     return {"topologySpreadConstraints": [{**rule, "labelSelector": {"matchLabels": {"app": app}}}]}
 
 
 RULES: list[Manifest] = [
-    *(_rule("podAntiAffinity", app, key) for app in "xyz" for key in (HOST, HOST, ZONE)),
-    *(_rule("podAffinity", app, key) for app in "xy" for key in (HOST, ZONE)),
-    *(_evenly(app, key) for app in "xy" for key in (HOST, ZONE)),
+    *(_affinity("podAntiAffinity", app, key) for app in "xyz" for key in (HOST, HOST, ZONE)),
+    *(_affinity("podAffinity", app, key) for app in "xy" for key in (HOST, ZONE)),
+    *(_spread(app, key) for app in "xy" for key in (HOST, ZONE)),
 ]
 
 
-class PodsOnNodes:
+class RandomChanges:
     """Random things that happen to a cluster with little room. A Pod has rules about others with a
     chance of `rules`."""
 
@@ -67,10 +67,9 @@ class PodsOnNodes:
         self._random = random
         self._rules = rules
         self._numbers = count()
-        self.book = MemoryCluster(*map(_class, CLASSES), *(self._node(name) for name in NODES))
+        self.book = MemoryCluster(*map(_priority_class, CLASSES), *(self._node(name) for name in NODES))
 
-    def happen(self) -> None:
-        """One thing more."""
+    def make_change(self) -> None:
         random, book = self._random, self.book
         match random.randrange(9):
             case 0 | 1 | 2:
@@ -119,8 +118,8 @@ class PodsOnNodes:
         return made
 
 
-def _check(before: State, decision: Decision, after: State, now: int) -> None:
-    """Hold `decision`, made on `before` and folded to `after`, to what every eviction promises."""
+def _check_eviction(before: State, decision: Decision, after: State, now: int) -> None:
+    """Check the invariants of evictions for `decision`, made on `before` and folded to `after`."""
     attempt = decision.attempt
     assert decide(decode_state(encode_state(before)), now) == decision
     evicted = [payload for payload in decision.payloads if isinstance(payload, ev.PodEvicted)]
@@ -138,7 +137,7 @@ def _check(before: State, decision: Decision, after: State, now: int) -> None:
     ending = {key for key in attempt.victims if before.pods[key].deletion is not None}
     assert {eviction.pod for eviction in evicted} in (set(attempt.victims) - ending, set())
     if evicted:
-        check_not_in_vain(after, attempt, now)
+        check_preemption_helps(after, attempt, now)
 
 
 def _decide_all(book: MemoryCluster) -> None:
@@ -148,10 +147,10 @@ def _decide_all(book: MemoryCluster) -> None:
         decision = book.cycle()
         if decision is None:
             return
-        _check(before, decision, book.state, book.now)
+        _check_eviction(before, decision, book.state, book.now)
 
 
-def _rest(book: MemoryCluster) -> None:
+def _settle(book: MemoryCluster) -> None:
     while True:
         _decide_all(book)
         moments: Sequence[int | None] = (book.kubelet.next_due(book.state), book.state.queue.next_due_time())
@@ -161,16 +160,16 @@ def _rest(book: MemoryCluster) -> None:
         book.now = max(book.now, due)
 
 
-def check_crowd(random: Random, steps: int, rules: float) -> MemoryCluster:
-    pods_on_nodes = PodsOnNodes(random, rules)
+def check_crowded_cluster(random: Random, steps: int, rules: float) -> MemoryCluster:
+    pods_on_nodes = RandomChanges(random, rules)
     for _ in range(steps):
-        pods_on_nodes.happen()
+        pods_on_nodes.make_change()
         if random.random() < 0.6:
             _decide_all(pods_on_nodes.book)
         if random.random() < 0.3:
-            _rest(pods_on_nodes.book)
+            _settle(pods_on_nodes.book)
             assert missed_retries(pods_on_nodes.book.state, pods_on_nodes.book.now) == []
-    _rest(pods_on_nodes.book)
+    _settle(pods_on_nodes.book)
     assert missed_retries(pods_on_nodes.book.state, pods_on_nodes.book.now) == []
     assert encode_state(pods_on_nodes.book.state) == encode_state(fold(State(), pods_on_nodes.book.events))
     return pods_on_nodes.book
@@ -179,21 +178,21 @@ def check_crowd(random: Random, steps: int, rules: float) -> MemoryCluster:
 @pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("rules", [pytest.param(0, id="no rules"), pytest.param(0.3, id="rules")])
 @given(random=st.randoms(use_true_random=False), steps=st.integers(1, 12))
-def test_nobody_is_evicted_in_vain_and_nobody_rests_who_could_evict(
+def test_no_eviction_is_useless_and_no_preemptor_misses_its_retry(
     random: Random, steps: int, rules: float
 ) -> None:
-    check_crowd(random, steps, rules)
+    check_crowded_cluster(random, steps, rules)
 
 
 @pytest.mark.parametrize("mode", ["single", "all"])
-def test_a_crowd_does_evict(mode: str) -> None:
+def test_preemption_evicts_one_pod_or_whole_group_by_disruption_mode(mode: str) -> None:
     """The property above would hold of a scheduler that evicts nobody."""
-    book = MemoryCluster(*map(_class, CLASSES), node("n0", cpu="2"))
+    book = MemoryCluster(*map(_priority_class, CLASSES), node("n0", cpu="2"))
     book.apply([group("low", 1, priorityClassName="low", disruptionMode={mode: {}})])
     book.apply([pod(f"low-{number}", cpu="1", group="low", priorityClassName="low") for number in range(2)])
-    _rest(book)
+    _settle(book)
     book.apply([pod("boss", cpu="1", priorityClassName="high")])
-    _rest(book)
+    _settle(book)
     gone = [event.payload.pod for event in book.events if isinstance(event.payload, ev.PodEvicted)]
     assert gone == (["default/low-1"] if mode == "single" else ["default/low-0", "default/low-1"])
     assert book.state.pods["default/boss"].node == "n0"

@@ -97,7 +97,7 @@ def _fit(usage: Any, order: tuple[tuple[Pod, PodShape, int], ...]) -> bool:
     return len(put) == len(order)
 
 
-def starts(state: State, tree: Tree, where: Where) -> bool:
+def tree_can_start(state: State, tree: Tree, where: Where) -> bool:
     """Whether the groups of `tree` have their minimum, each within one domain, if Pods are `where`."""
     below = {
         name
@@ -111,10 +111,10 @@ def starts(state: State, tree: Tree, where: Where) -> bool:
         return False
     if tree.group.kind == POD_GROUP:
         return sum(state.pods[pod].group == tree.group.key for pod in where) >= tree.group.min_count
-    return sum(starts(state, child, where) for child in tree.children) >= tree.group.min_count
+    return sum(tree_can_start(state, child, where) for child in tree.children) >= tree.group.min_count
 
 
-def check(objects: list[Manifest]) -> None:
+def check_proof(objects: list[Manifest]) -> None:
     state = MemoryLog(*objects).state
     (entity,) = state.queue.entities.values()
     if entity.gate is not None:
@@ -125,23 +125,23 @@ def check(objects: list[Manifest]) -> None:
     if shown.missed:
         event("missed")
         where = {f"default/{spot.pod}": spot.node for spot in shown.missed}
-        assert starts(state, tree, where)
+        assert tree_can_start(state, tree, where)
         assert where in list(placements(state, pods))
     if shown.proof == INFEASIBLE:
-        assert not any(starts(state, tree, where) for where in placements(state, pods)), shown.by
+        assert not any(tree_can_start(state, tree, where) for where in placements(state, pods)), shown.by
 
 
 @given(gangs())
-def test_of_gangs(objects: list[Manifest]) -> None:
-    check(objects)
+def test_feasibility_verdict_for_gangs_agrees_with_brute_force(objects: list[Manifest]) -> None:
+    check_proof(objects)
 
 
 @given(forests())
-def test_of_trees(objects: list[Manifest]) -> None:
-    check(objects)
+def test_feasibility_verdict_for_group_trees_agrees_with_brute_force(objects: list[Manifest]) -> None:
+    check_proof(objects)
 
 
-def test_a_placement_that_the_scheduler_missed_is_shown() -> None:
+def test_why_shows_a_valid_placement_that_the_scheduler_missed() -> None:
     """The small Pod takes the better-scored large node, and the large one fits nowhere any more."""
     story = MemoryLog(node("big", cpu="4"), node("small", cpu="1"), group("g", 2))
     story.add(pod("g-0", cpu=1000, group="g"), pod("g-1", cpu=4000, group="g")).decide()

@@ -1,4 +1,4 @@
-"""A fork of a random cluster at a random position: without a change nothing is otherwise."""
+"""A fork of a random cluster at a random position equals the original unless it is changed."""
 
 import shutil
 from collections.abc import Callable, Iterator, Sequence
@@ -26,8 +26,8 @@ from support.objects.build import Manifest
 from support.running.live_cluster import Live
 
 
-class Asked:
-    """What actions are done to: a cluster in a store."""
+class ActionTarget:
+    """Applies generated actions to a cluster in a store."""
 
     def __init__(self, live: Live) -> None:
         self.live = live
@@ -56,13 +56,13 @@ def new_live(sqlite_template: Path, tmp_path_factory: pytest.TempPathFactory) ->
 
 
 @dataclass(frozen=True)
-class Away:
-    """Time passes, and nobody works."""
+class Downtime:
+    """Time passes while no worker runs."""
 
     milliseconds: int
 
 
-Step = Action | Wait | Away
+Step = Action | Wait | Downtime
 
 
 def _run(live: Live, nodes: list[Manifest], steps: list[Step]) -> None:
@@ -71,19 +71,21 @@ def _run(live: Live, nodes: list[Manifest], steps: list[Step]) -> None:
         match step:
             case Wait():
                 live.worker.advance(live.clock, live.clock.now() + step.milliseconds * 1000)
-            case Away():
+            case Downtime():
                 live.clock.advance_to(live.clock.now() + step.milliseconds * 1000)
             case _:
-                perform(step, Asked(live))
+                perform(step, ActionTarget(live))
     live.worker.advance(live.clock, live.clock.now())
 
 
 NODES = st.lists(node_manifests(), max_size=3, unique_by=lambda node: str(node["metadata"]["name"]))
-STEPS = st.lists(st.one_of(actions(), waits(), st.builds(Away, st.sampled_from([1, 700, 5000]))), max_size=15)
+STEPS = st.lists(
+    st.one_of(actions(), waits(), st.builds(Downtime, st.sampled_from([1, 700, 5000]))), max_size=15
+)
 
 
 @given(NODES, STEPS, st.data())
-def test_without_a_change_nothing_differs(
+def test_whatif_without_changes_finds_no_difference_and_writes_nothing(
     new_live: Callable[[], Live], nodes: list[Manifest], steps: list[Step], data: st.DataObject
 ) -> None:
     live = new_live()
@@ -100,7 +102,7 @@ def test_without_a_change_nothing_differs(
 
 
 @given(NODES, STEPS, st.data())
-def test_a_fork_has_a_log_that_replays(
+def test_log_of_a_fork_replays_to_the_same_decisions_and_state(
     new_live: Callable[[], Live], nodes: list[Manifest], steps: list[Step], data: st.DataObject
 ) -> None:
     live = new_live()

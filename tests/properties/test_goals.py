@@ -39,14 +39,14 @@ def never_waiting(count, **fields):
     st.sampled_from([1, 60]),
     GOALS,
 )
-def test_jobs_that_need_no_such_node_and_never_wait_change_no_answer(jobs, others, count, goal):
+def test_jobs_outside_the_node_pool_do_not_change_the_planned_node_count(jobs, others, count, goal):
     more = load_of([*jobs, *never_waiting(count, **others)])
     assert answer(more, goal).nodes == answer(load_of(jobs), goal).nodes
 
 
 @settings(max_examples=rounds(25, ci=250), deadline=None)
 @given(WAITING, st.lists(ANY_JOB, max_size=4), st.sampled_from([0, 60]), GOALS)
-def test_with_enough_nodes_all_gpu_jobs_of_the_input_meet_the_goal(first, others, without_gpus, goal):
+def test_planned_node_count_lets_the_gpu_jobs_meet_the_wait_goal(first, others, without_gpus, goal):
     jobs = [first, *others]
     load = load_of([*jobs, *never_waiting(without_gpus, gpus=0)])
     if (found := answer(load, goal)).nodes is None:

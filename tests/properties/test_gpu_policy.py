@@ -45,7 +45,7 @@ SHORT_JOBS = st.fixed_dictionaries(
 )
 
 
-class Crowded(ClusterMachine):
+class CrowdedMachine(ClusterMachine):
     @initialize(policy=gpu_policies(), jobs=st.lists(st.tuples(JOBS, TEAMS), min_size=4, max_size=8))
     def begin(self, policy, jobs):
         self.numbers = count()
@@ -92,7 +92,7 @@ class Crowded(ClusterMachine):
         assert_decides_alike(StoredLog(self.cluster.log))
 
 
-class Draining(Crowded):
+class DrainingMachine(CrowdedMachine):
     """It begins with a gang that holds nodes which have free GPUs, so that short jobs can backfill."""
 
     @initialize(
@@ -116,7 +116,7 @@ def backfilled(events):
         if isinstance(bound := each.payload, PodBound) and state.gpu.holds:
             pod, now = state.pods[bound.pod], each.at
             for hold in active_reservations(state, now):
-                if hold.purpose is ReservationPurpose.LONG_WAIT and jumps_the_line(
+                if hold.purpose is ReservationPurpose.LONG_WAIT and jumps_the_queue(
                     state, pod, bound.node, hold
                 ):
                     last = max(
@@ -128,7 +128,7 @@ def backfilled(events):
     return found
 
 
-def jumps_the_line(state, pod, node, hold):
+def jumps_the_queue(state, pod, node, hold):
     """Whether `pod` takes GPUs of `hold`, although it came later and has no other right to them."""
     own = state.queue.entities.get(state.entity_name(pod))
     if own is None or own.priority > hold.priority or own.timestamp <= hold.since_us:
@@ -151,8 +151,8 @@ def expected_end(pod, now):
     return min(2 * now - since, deadline if deadline >= now else inf)
 
 
-def test_the_machine_sees_backfill(sqlite_store):
-    machine = Draining(sqlite_store)
+def test_state_machine_detects_short_jobs_backfilled_onto_held_nodes(sqlite_store):
+    machine = DrainingMachine(sqlite_store)
     jobs = [{"gpus": 1, "activeDeadlineSeconds": limit} for limit in (10, 8)]
     machine.begin(GpuPolicy(hold_factor_millionths=0), 6, jobs)  # the hold is expected to take 9 seconds
     machine.teardown()
@@ -162,8 +162,8 @@ def test_the_machine_sees_backfill(sqlite_store):
     ]  # the longer job only once the estimate has grown
 
 
-@pytest.mark.parametrize("machine", [Crowded, Draining])
-def test_the_policy_keeps_its_promises(machine, sqlite_store):
+@pytest.mark.parametrize("machine", [CrowdedMachine, DrainingMachine])
+def test_gpu_policy_violates_no_invariant_in_random_crowded_clusters(machine, sqlite_store):
     examples = rounds(4, ci=100)
     quick = settings(max_examples=examples, stateful_step_count=15, suppress_health_check=list(HealthCheck))
     run_state_machine_as_test(lambda: machine(sqlite_store), settings=quick)

@@ -28,8 +28,8 @@ from ganger.store.log import EventLog
 from ganger.store.verify import verify_log
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from support.objects.books import Lines, MemoryCluster, lines_of
-from support.objects.strategies import books
+from support.objects.memory_clusters import Lines, MemoryCluster, lines_of
+from support.objects.strategies import default_clusters
 from support.suite.rounds import rounds
 
 NewLog = Callable[[], EventLog]
@@ -72,8 +72,8 @@ def imported(log: EventLog, file: bytes) -> EventLog:
 
 @pytest.mark.sampled(every=2)
 @settings(max_examples=rounds(5, ci=100))
-@given(books(min_size=4, max_size=25), st.data())
-def test_a_window_is_as_the_whole_log_from_there_on(
+@given(default_clusters(min_size=4, max_size=25), st.data())
+def test_exported_log_window_has_same_states_as_the_whole_log(
     new_log: NewLog, book: MemoryCluster, data: st.DataObject
 ) -> None:
     whole = cluster_of(book, new_log())
@@ -100,8 +100,8 @@ def test_a_window_is_as_the_whole_log_from_there_on(
 
 
 @settings(max_examples=rounds(5, ci=100))
-@given(books(min_size=4, max_size=25), st.data())
-def test_a_redacted_log_decides_the_same_and_tells_no_name(
+@given(default_clusters(min_size=4, max_size=25), st.data())
+def test_redacted_log_has_same_decisions_and_leaks_no_original_name(
     new_log: NewLog, book: MemoryCluster, data: st.DataObject
 ) -> None:
     whole = cluster_of(book, new_log())
@@ -145,7 +145,9 @@ NAMES = st.lists(st.text("ab1-./", max_size=6), max_size=12)
 
 
 @given(NAMES, NAMES)
-def test_pseudonyms_sort_as_what_they_stand_for_and_stay(first: list[str], more: list[str]) -> None:
+def test_pseudonyms_preserve_sort_order_and_are_stable_as_names_are_added(
+    first: list[str], more: list[str]
+) -> None:
     collector = PieceCollector()
     codes: dict[str, str] = {}
     for texts in (first, more):

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ganger.domain.kube.times import rfc3339
-from support.comparing.beside import WatchedBook
+from support.comparing.model_checker import CheckedCluster
 from support.objects.build import Manifest, group, node, pod
 
 CLASSES = {"low": 10, "mid": 20, "high": 30}
@@ -18,22 +18,22 @@ HOST, ZONE = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
 OFTEN = [pytest.param(0, id="no rules"), pytest.param(0.3, id="rules about other Pods")]
 
 
-def _rule(kind: str, app: str, key: str) -> Manifest:
+def _affinity(kind: str, app: str, key: str) -> Manifest:
     term = {"labelSelector": {"matchLabels": {"app": app}}, "topologyKey": key}
     return {"affinity": {kind: {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}}
 
 
-def _evenly(app: str, key: str, **more: int) -> Manifest:
+def _spread(app: str, key: str, **more: int) -> Manifest:
     selector = {"matchLabels": {"app": app}}
     rule = {"labelSelector": selector, "topologyKey": key, "whenUnsatisfiable": "DoNotSchedule"}
     return {"topologySpreadConstraints": [{"maxSkew": 1, **rule, **more}]}
 
 
 RULES: list[Manifest] = [
-    *(_rule("podAntiAffinity", app, key) for app in "xyz" for key in (HOST, HOST, ZONE)),
-    *(_rule("podAffinity", app, key) for app in "xy" for key in (HOST, ZONE)),
-    *(_evenly(app, key) for app in "xy" for key in (HOST, ZONE)),
-    _evenly("x", HOST, maxSkew=2, minDomains=9),
+    *(_affinity("podAntiAffinity", app, key) for app in "xyz" for key in (HOST, HOST, ZONE)),
+    *(_affinity("podAffinity", app, key) for app in "xy" for key in (HOST, ZONE)),
+    *(_spread(app, key) for app in "xy" for key in (HOST, ZONE)),
+    _spread("x", HOST, maxSkew=2, minDomains=9),
 ]
 
 
@@ -67,7 +67,7 @@ def _pod(random: Random, name: str, priority: str, rules: float = 0, **more: str
     return made
 
 
-def _running(random: Random, book: WatchedBook, number: int, rules: float) -> Manifest:
+def _running_pod(random: Random, book: CheckedCluster, number: int, rules: float) -> Manifest:
     where = random.choice(book.state.nodes.names())
     made = _pod(random, f"r{number}", random.choice(list(CLASSES)), rules, node=where)
     if random.random() < 0.4:
@@ -91,8 +91,8 @@ def _budget(random: Random, name: str) -> Manifest:
     }
 
 
-def _cluster(random: Random, rules: float) -> WatchedBook:
-    book = WatchedBook(*_classes(random))
+def _cluster(random: Random, rules: float) -> CheckedCluster:
+    book = CheckedCluster(*_classes(random))
     for name in NODES[: random.randint(1, len(NODES))]:
         cpu, slots = random.choice(["2", "3", "4"]), random.choice([2, 3, 110])
         made = node(name, cpu=cpu, pods=slots, memory="3Gi", unschedulable=random.random() < 0.1)
@@ -101,13 +101,13 @@ def _cluster(random: Random, rules: float) -> WatchedBook:
     for name in OLD_GROUPS:
         mode: Manifest = random.choice([{"single": {}}, {"all": {}}])
         book.apply([group(name, 1, priorityClassName=random.choice(list(CLASSES)), disruptionMode=mode)])
-    book.apply([_running(random, book, number, rules) for number in range(random.randint(0, 12))])
+    book.apply([_running_pod(random, book, number, rules) for number in range(random.randint(0, 12))])
     book.apply([_budget(random, f"b{number}") for number in range(random.randint(0, 2))])
     return book
 
 
-def _answer(book: WatchedBook, tail: str) -> str | None:
-    """What preemption says for what waits, as the model does; None if it is not asked."""
+def _preemption_message(book: CheckedCluster, tail: str) -> str | None:
+    """Return the message of preemption, checked against the model; None if preemption did not run."""
     decision = book.cycle()
     assert decision is not None
     attempt = decision.attempt
@@ -121,24 +121,24 @@ def check_group(random: Random, rules: float = 0) -> str | None:
     size = random.randint(1, 4)
     members = [_pod(random, f"g-{number}", "high", rules, group="g") for number in range(size)]
     book.apply([group("g", random.choice([None, *range(1, size + 1)]), priorityClassName="high"), *members])
-    return _answer(book, "pod group preemption: ")
+    return _preemption_message(book, "pod group preemption: ")
 
 
 def check_pod(random: Random, rules: float = 0) -> str | None:
     book = _cluster(random, rules)
     book.apply([_pod(random, "boss", random.choice(["mid", "high"]), rules)])
-    return _answer(book, " preemption: ")
+    return _preemption_message(book, " preemption: ")
 
 
 @pytest.mark.parametrize("rules", OFTEN)
 @given(st.randoms(use_true_random=False))
-def test_a_group_evicts_whom_the_model_says(rules: float, random: Random) -> None:
+def test_pod_group_preempts_the_same_victims_as_the_reference_model(rules: float, random: Random) -> None:
     check_group(random, rules)
 
 
 @pytest.mark.parametrize("rules", OFTEN)
 @given(st.randoms(use_true_random=False))
-def test_a_single_pod_evicts_whom_the_model_says(rules: float, random: Random) -> None:
+def test_single_pod_preempts_the_same_victims_as_the_reference_model(rules: float, random: Random) -> None:
     check_pod(random, rules)
 
 
@@ -153,9 +153,8 @@ def test_a_single_pod_evicts_whom_the_model_says(rules: float, random: Random) -
         pytest.param(check_pod, "No preemption victims found for incoming pod", id="Pod, nobody"),
     ],
 )
-def test_the_clusters_are_worth_it(
+def test_random_clusters_cover_preemption_with_and_without_victims(
     check: Callable[[Random, float], str | None], wanted: str, rules: float
 ) -> None:
-    """What preemption can answer comes up among some of them."""
     answers = (check(Random(seed), rules) for seed in range(1000))
     assert any(answer is not None and wanted in answer for answer in answers)

@@ -10,7 +10,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from reference.amounts import offered, quantity, requested, requested_when_scored
-from reference.cycle import SKIPPED, WAITING, Said
+from reference.backoff import SECOND, backoff_us, due_us
+from reference.cycle import SKIPPED, WAITING, ConditionText
 from reference.filters import Host, refuse
 from reference.forest import minimum_of
 from reference.model import INITIALLY, SILENCE, Condition, Model, OutOfScope, rfc3339
@@ -25,7 +26,6 @@ from reference.scores import (
 )
 from reference.tree import SUCCESS, UNSCHEDULABLE, WAIT, feasibility
 from reference.trials import is_deleting
-from reference.waiting import SECOND, backoff_us, due_us
 
 Manifest = dict[str, Any]
 
@@ -88,7 +88,7 @@ def model_of(*manifests: Manifest) -> Model:
     return model
 
 
-def text_of(model: Model, name: str, kind: str = "Pod") -> str | None:
+def condition_message(model: Model, name: str, kind: str = "Pod") -> str | None:
     condition = "PodScheduled" if kind == "Pod" else "PodGroupInitiallyScheduled"
     found = model.condition(kind, f"default/{name}", condition)
     assert found is not None
@@ -324,11 +324,11 @@ def scenarios() -> list[Any]:
 
 @pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("path", scenarios())
-def test_the_scenario_ends_as_in_kubernetes(path: Path) -> None:
+def test_model_gives_the_expected_kubernetes_result_for_each_scenario(path: Path) -> None:
     Scenario().run(steps_of(path))
 
 
-def test_most_scenarios_are_run() -> None:
+def test_at_least_160_scenario_files_are_collected() -> None:
     assert len(scenarios()) >= 160
 
 
@@ -350,7 +350,7 @@ def test_most_scenarios_are_run() -> None:
         pytest.param(110, "110", id="whole number"),
     ],
 )
-def test_quantity(written: str | float, value: str) -> None:
+def test_quantity_strings_parse_to_exact_fractions(written: str | float, value: str) -> None:
     assert str(quantity(written)) == value
 
 
@@ -393,11 +393,13 @@ SIDECAR = {"restartPolicy": "Always"}
         pytest.param({"containers": [container("0")]}, {}, id="nothing"),
     ],
 )
-def test_requests(spec: Manifest, expected: dict[str, int]) -> None:
+def test_pod_requests_account_for_init_containers_sidecars_and_overhead(
+    spec: Manifest, expected: dict[str, int]
+) -> None:
     assert requested({"spec": spec}) == expected
 
 
-def test_a_container_that_does_not_say_counts_when_scored() -> None:
+def test_container_without_requests_gets_default_requests_for_scoring() -> None:
     silent = {"spec": {"containers": [{}, container("0")]}}
 
     assert requested_when_scored(silent) == {"cpu": 100, "memory": 2 * 209_715_200}
@@ -416,7 +418,7 @@ def test_a_container_that_does_not_say_counts_when_scored() -> None:
         pytest.param(100, [1, 2, 4, 8, 16, 32, 64, 100], id="a hundred"),
     ],
 )
-def test_backoff(queued: int, seconds: list[int]) -> None:
+def test_backoff_doubles_up_to_a_cap_that_grows_with_group_size(queued: int, seconds: list[int]) -> None:
     assert [backoff_us(count, queued) for count in range(1, len(seconds) + 1)] == [
         second * SECOND for second in seconds
     ]
@@ -429,7 +431,7 @@ def test_backoff(queued: int, seconds: list[int]) -> None:
         pytest.param(10 * SECOND, 12 * SECOND, id="on the second: equality still backs off"),
     ],
 )
-def test_a_first_failure_is_due_on_a_whole_second(failed_at: int, due: int) -> None:
+def test_first_backoff_expires_on_a_whole_second(failed_at: int, due: int) -> None:
     assert due_us(failed_at, 1, 1) == due
 
 
@@ -449,20 +451,22 @@ def test_a_first_failure_is_due_on_a_whole_second(failed_at: int, due: int) -> N
         pytest.param({"key": "zone", "operator": "Gt", "values": ["7"]}, False, id="Gt, no number"),
     ],
 )
-def test_required_node_affinity(term: Manifest, passes: bool) -> None:
+def test_required_node_affinity_filters_nodes_by_each_operator(term: Manifest, passes: bool) -> None:
     host = Host({"metadata": {"name": "n", "labels": {"zone": "a", "cores": "8"}}})
     host.node["status"] = {"allocatable": {"cpu": "1", "pods": 1}}
 
-    assert (refuse(pod("p", affinity=required({"matchExpressions": [term]})), host) is None) == passes
+    assert (
+        refuse(pod("p", affinity=required_affinity({"matchExpressions": [term]})), host) is None
+    ) == passes
 
 
-def required(*terms: Manifest) -> Manifest:
+def required_affinity(*terms: Manifest) -> Manifest:
     return {
         "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [*terms]}}
     }
 
 
-def named(*names: str) -> Manifest:
+def node_name_term(*names: str) -> Manifest:
     return {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [name]} for name in names]}
 
 
@@ -477,7 +481,7 @@ def named(*names: str) -> Manifest:
         pytest.param({"value": "v"}, False, id="no key without Exists"),
     ],
 )
-def test_tolerations(toleration: Manifest, tolerated: bool) -> None:
+def test_taint_is_tolerated_only_by_a_matching_toleration(toleration: Manifest, tolerated: bool) -> None:
     host = Host(node("n", cpu="1"))
     host.node["spec"] = {"taints": [{"key": "k", "value": "v", "effect": "NoSchedule"}]}
 
@@ -493,7 +497,7 @@ def test_tolerations(toleration: Manifest, tolerated: bool) -> None:
         pytest.param({"hostPort": 81}, True, id="other port"),
     ],
 )
-def test_host_ports(theirs: Manifest, fits: bool) -> None:
+def test_host_ports_conflict_only_on_same_port_protocol_and_address(theirs: Manifest, fits: bool) -> None:
     def with_port(name: str, port: Manifest) -> Manifest:
         manifest = pod(name)
         manifest["spec"]["containers"][0]["ports"] = [{"containerPort": 80, **port}]
@@ -504,7 +508,7 @@ def test_host_ports(theirs: Manifest, fits: bool) -> None:
     assert (refuse(with_port("b", {"hostPort": 80}), host) is None) == fits
 
 
-def test_scores_of_the_worked_example() -> None:
+def test_node_scores_match_the_hand_computed_example() -> None:
     wanting = pod("p", requests={"cpu": "1", "memory": "1Gi"})
     n1 = Host(node("n1", cpu="4", memory="16Gi"), [pod("a", requests={"cpu": "1", "memory": "2Gi"})])
     n2 = Host(node("n2", cpu="8", memory="16Gi"), [pod("b", requests={"cpu": "4", "memory": "4Gi"})])
@@ -522,7 +526,7 @@ def test_scores_are_normalised_over_the_feasible_nodes() -> None:
     hosts[1].node["spec"] = {"taints": [{"key": "k", "effect": "PreferNoSchedule"}]}
     hosts[2].node["spec"] = {"taints": [{"key": key, "effect": "PreferNoSchedule"} for key in "kl"]}
     wake_conditions = [
-        {"weight": weight, "preference": {"matchFields": named(name)["matchFields"]}}
+        {"weight": weight, "preference": {"matchFields": node_name_term(name)["matchFields"]}}
         for weight, name in ((30, "n1"), (10, "n3"))
     ]
     wanting = pod("p")
@@ -534,14 +538,14 @@ def test_scores_are_normalised_over_the_feasible_nodes() -> None:
     assert node_affinity(wanting, hosts) == [100, 0, 33]
 
 
-def test_an_image_counts_by_its_size_and_spread() -> None:
+def test_image_locality_score_depends_on_image_size_and_spread() -> None:
     hosts = [Host(node("n1", cpu="4")), Host(node("n2", cpu="4"))]
     hosts[0].node["status"]["images"] = [{"names": ["app:latest"], "sizeBytes": 1023 * 2**20}]
 
     assert image_locality(pod("p"), hosts, hosts) == [100 * (1023 // 2 * 2 + 1 - 46) // (2 * 977), 0]
 
 
-def test_equal_nodes_are_taken_by_name() -> None:
+def test_tie_between_equal_nodes_is_broken_by_node_name() -> None:
     trials = model_of(node("n2", cpu="2"), node("n1", cpu="2")).place([pod("a"), pod("b"), pod("c")])
 
     assert [trial.node for trial in trials] == ["n1", "n2", "n1"]
@@ -580,14 +584,14 @@ def flawed_nodes() -> list[Manifest]:
         ),
         pytest.param(
             [node("n1", cpu="1")],
-            [pod("p", affinity=required(named("n9")))],
+            [pod("p", affinity=required_affinity(node_name_term("n9")))],
             "0/1 nodes are available: 1 node(s) didn't satisfy plugin(s) [NodeAffinity]. preemption: "
             "0/1 nodes are available: 1 Preemption is not helpful for scheduling.",
             id="named node missing",
         ),
         pytest.param(
             [node("n1", cpu="1"), node("n2", cpu="1")],
-            [pod("p", affinity=required(named("n1", "n2")))],
+            [pod("p", affinity=required_affinity(node_name_term("n1", "n2")))],
             "0/2 nodes are available: pod affinity terms conflict. preemption: 0/2 nodes are available: "
             "2 Preemption is not helpful for scheduling.",
             id="names that contradict each other",
@@ -612,27 +616,29 @@ def flawed_nodes() -> list[Manifest]:
         pytest.param([], [pod("p")], "no nodes available to schedule pods", id="no nodes at all"),
     ],
 )
-def test_text_of_a_refused_pod(nodes: list[Manifest], wanting: list[Manifest], text: str) -> None:
+def test_unschedulable_pod_gets_the_kube_scheduler_condition_message(
+    nodes: list[Manifest], wanting: list[Manifest], text: str
+) -> None:
     model = model_of(*nodes, *wanting)
     model.settle()
 
     assert model.condition("Pod", "default/p", "PodScheduled") == Condition("False", "Unschedulable", text)
 
 
-def test_a_pod_without_room_names_what_preemption_finds() -> None:
+def test_unschedulable_message_includes_the_preemption_result() -> None:
     cordoned = node("n2", cpu="4")
     cordoned["spec"] = {"unschedulable": True}
     model = model_of(node("n1", cpu="1"), cordoned, pod("tenant", nodeName="n1"), pod("p"))
     model.settle()
 
-    assert text_of(model, "p") == (
+    assert condition_message(model, "p") == (
         "0/2 nodes are available: 1 Insufficient cpu, 1 node(s) were unschedulable. preemption: "
         "0/2 nodes are available: 1 No preemption victims found for incoming pod, "
         "1 Preemption is not helpful for scheduling."
     )
 
 
-def test_counts_are_sorted_as_strings() -> None:
+def test_reason_counts_in_unschedulable_message_are_sorted_as_strings() -> None:
     nodes = [node(f"n{number}", cpu="1") for number in range(12)]
     for cordoned in nodes[:2]:
         cordoned["spec"] = {"unschedulable": True}
@@ -661,13 +667,15 @@ NO_VICTIMS = ", pod group preemption: No preemption victims found for incoming p
         pytest.param(2, 4, 0, SUCCESS, "", id="beyond"),
     ],
 )
-def test_feasibility(minimum: int, scheduled: int, remaining: int, kind: str, text: str) -> None:
+def test_gang_status_follows_from_min_count_scheduled_and_remaining(
+    minimum: int, scheduled: int, remaining: int, kind: str, text: str
+) -> None:
     status = feasibility(minimum, scheduled, remaining)
 
     assert (status.kind, status.message) == (kind, text)
 
 
-def test_five_members_of_which_three_are_needed() -> None:
+def test_gang_binds_members_beyond_min_count_when_they_fit() -> None:
     model = model_of(node("n1", cpu="4"), node("n2", cpu="1"), gang("web", 3), *members("web", 5))
     model.settle()
 
@@ -677,21 +685,21 @@ def test_five_members_of_which_three_are_needed() -> None:
     )
 
 
-def test_what_does_not_fit_beyond_the_minimum_comes_back_at_once_and_then_waits() -> None:
+def test_unplaced_member_beyond_min_count_is_retried_at_once_then_backs_off() -> None:
     model = model_of(node("n1", cpu="4"), gang("web", 3), *members("web", 5))
 
     first = model.attempt_once()
     assert first is not None
     assert list(first.outcome.bound) == [f"default/web-{index}" for index in range(4)]
-    assert text_of(model, "web-4") == "0/1 nodes are available: 1 Insufficient cpu."
+    assert condition_message(model, "web-4") == "0/1 nodes are available: 1 Insufficient cpu."
     assert model.active() == ["PodGroup/default/web"]
 
     second = model.attempt_once()
     assert second is not None
     text = "pod group is unschedulable" + NO_VICTIMS
-    assert second.outcome.groups == {"PodGroup/default/web": Said(UNSCHEDULABLE, text)}
+    assert second.outcome.groups == {"PodGroup/default/web": ConditionText(UNSCHEDULABLE, text)}
     assert model.lane("PodGroup/default/web") == "backoff"
-    assert text_of(model, "web", "PodGroup") == ""  # the condition stays True
+    assert condition_message(model, "web", "PodGroup") == ""  # the condition stays True
 
     model.add(node("n2", cpu="1"))
     assert model.attempt_once() is None
@@ -713,41 +721,43 @@ GPU = {"cpu": "100m", "nvidia.com/gpu": "1"}
         pytest.param(4, 4, "minCount (4) cannot be satisfied: 2 scheduled, 1 remaining", [3], id="4 of 4"),
     ],
 )
-def test_all_texts_of_one_refusal(min_count: int, count: int, group_text: str, untried: list[int]) -> None:
+def test_unschedulable_gang_has_expected_messages_on_group_and_each_pod(
+    min_count: int, count: int, group_text: str, untried: list[int]
+) -> None:
     nodes = [node(name, cpu="8", gpu="1") for name in ("n1", "n2")]
     model = model_of(*nodes, gang("llm", min_count), *members("llm", count, requests=GPU))
     model.settle()
 
-    assert text_of(model, "llm", "PodGroup") == group_text + NO_VICTIMS
+    assert condition_message(model, "llm", "PodGroup") == group_text + NO_VICTIMS
     fitting = "pod group is unschedulable, " + group_text + NO_VICTIMS
     misfit = "0/2 nodes are available: 2 Insufficient nvidia.com/gpu."
     expected = {0: fitting, 1: fitting, 2: misfit, 3: misfit, **dict.fromkeys(untried, group_text)}
     for index in range(count):
-        assert text_of(model, f"llm-{index}") == expected[index]
+        assert condition_message(model, f"llm-{index}") == expected[index]
     assert model.bindings() == {}
 
 
-def test_a_basic_group_of_which_nothing_fits() -> None:
+def test_basic_group_with_no_fitting_pod_reports_min_count_one_unsatisfied() -> None:
     model = model_of(node("n1", cpu="1"), basic("b"), *members("b", 2, requests={"cpu": "2"}))
     model.settle()
 
-    assert text_of(model, "b", "PodGroup") == (
+    assert condition_message(model, "b", "PodGroup") == (
         "minCount (1) cannot be satisfied: 0 scheduled, 0 remaining" + NO_VICTIMS
     )
-    assert text_of(model, "b-1") == "0/1 nodes are available: 1 Insufficient cpu."
+    assert condition_message(model, "b-1") == "0/1 nodes are available: 1 Insufficient cpu."
 
 
-def test_a_gang_without_any_node() -> None:
+def test_gang_in_cluster_without_nodes_reports_no_nodes_on_first_pod() -> None:
     model = model_of(gang("g", 2), *members("g", 2))
     model.settle()
 
     refusal = "minCount (2) cannot be satisfied: 0 scheduled, 1 remaining"
-    assert text_of(model, "g", "PodGroup") == refusal + NO_VICTIMS
-    assert text_of(model, "g-0") == "no nodes available to schedule pods"
-    assert text_of(model, "g-1") == refusal
+    assert condition_message(model, "g", "PodGroup") == refusal + NO_VICTIMS
+    assert condition_message(model, "g-0") == "no nodes available to schedule pods"
+    assert condition_message(model, "g-1") == refusal
 
 
-def test_a_dying_member_counts_as_created_and_is_skipped() -> None:
+def test_terminating_member_counts_as_created_but_is_not_scheduled() -> None:
     live, dying = members("g", 2)
     model = model_of(node("n1", cpu="4"), gang("g", 2), live, deleting(dying))
     assert model.created("default/g") == 2
@@ -756,12 +766,12 @@ def test_a_dying_member_counts_as_created_and_is_skipped() -> None:
     assert attempt is not None
     assert attempt.outcome.skipped == ["default/g-1"]
     refusal = "pod group is unschedulable, minCount (2) cannot be satisfied: 0 scheduled, 1 remaining"
-    assert text_of(model, "g", "PodGroup") == refusal + NO_VICTIMS
-    assert text_of(model, "g-0") == refusal
+    assert condition_message(model, "g", "PodGroup") == refusal + NO_VICTIMS
+    assert condition_message(model, "g-0") == refusal
     assert model.condition("Pod", "default/g-1", "PodScheduled") is None
 
 
-def test_a_cycle_without_anybody_left_says_nothing() -> None:
+def test_group_with_only_terminating_members_is_skipped_without_condition() -> None:
     model = model_of(node("n1", cpu="4"), gang("g", 1), deleting(members("g", 1)[0]))
 
     attempt = model.attempt_once()
@@ -800,7 +810,7 @@ SAME = "all pods in a single pod group should have the same"
         ),
     ],
 )
-def test_one_odd_member_fails_all(odd: Manifest, text: str) -> None:
+def test_member_with_different_priority_or_scheduler_fails_the_whole_group(odd: Manifest, text: str) -> None:
     model = model_of(node("n1", cpu="8"), gang("g", 2), *members("g", 2), pod("odd", group="g", **odd))
     model.settle()
 
@@ -810,7 +820,7 @@ def test_one_odd_member_fails_all(odd: Manifest, text: str) -> None:
     assert not model.could_act("PodGroup/default/g")
 
 
-def test_an_error_backs_off_by_the_count_of_errors() -> None:
+def test_backoff_after_scheduler_error_counts_only_errors_not_attempts() -> None:
     model = model_of(node("n1", cpu="1"), gang("g", 2), *members("g", 2))
     for _ in range(3):
         model.attempt("PodGroup/default/g")
@@ -821,7 +831,7 @@ def test_an_error_backs_off_by_the_count_of_errors() -> None:
     assert model.due("PodGroup/default/g") == 2 * SECOND
 
 
-def test_the_condition_never_goes_back() -> None:
+def test_initially_scheduled_condition_stays_true_after_a_member_is_lost() -> None:
     model = model_of(node("n1", cpu="2"), gang("g", 2), *members("g", 2))
     model.settle()
     model.delete("Pod", "default/g-1")
@@ -830,12 +840,12 @@ def test_the_condition_never_goes_back() -> None:
     model.add(pod("again", group="g"))
     model.settle()
 
-    assert text_of(model, "again") == "0/1 nodes are available: 1 Insufficient cpu."
+    assert condition_message(model, "again") == "0/1 nodes are available: 1 Insufficient cpu."
     found = model.condition("PodGroup", "default/g", "PodGroupInitiallyScheduled")
     assert found == Condition("True", "Scheduled", "")
 
 
-def test_members_that_failed_before_go_before_new_ones() -> None:
+def test_previously_attempted_members_are_queued_before_new_members() -> None:
     model = model_of(node("n1", cpu="1"), basic("g"), pod("z", group="g", requests={"cpu": "2"}))
     model.settle()
     model.add(pod("a", group="g", requests={"cpu": "2"}))
@@ -843,7 +853,7 @@ def test_members_that_failed_before_go_before_new_ones() -> None:
     assert [found.manifest["metadata"]["name"] for found in model.queued("PodGroup/default/g")] == ["z", "a"]
 
 
-def test_a_victim_keeps_its_room_until_it_has_ended() -> None:
+def test_preemptor_is_nominated_and_binds_only_after_victim_is_gone() -> None:
     low = pod("low", nodeName="n1")
     model = model_of(node("n1", cpu="1"), low, gang("g", 1, priority=5), *members("g", 1, priority=5))
 
@@ -851,13 +861,16 @@ def test_a_victim_keeps_its_room_until_it_has_ended() -> None:
     assert attempt is not None
     assert (attempt.outcome.verdict, attempt.outcome.victims) == (WAITING, ["default/low"])
     refusal = "minCount (1) cannot be satisfied: 0 scheduled, 0 remaining, pod group preemption: "
-    assert text_of(model, "g", "PodGroup") == f"{refusal}found a placement for podgroup, preempting 1 victims"
-    assert text_of(model, "g-0") == "0/1 nodes are available: 1 Insufficient cpu."
+    assert (
+        condition_message(model, "g", "PodGroup")
+        == f"{refusal}found a placement for podgroup, preempting 1 victims"
+    )
+    assert condition_message(model, "g-0") == "0/1 nodes are available: 1 Insufficient cpu."
     assert model.pods["default/g-0"].hope == "n1"
     assert is_deleting(model.pods["default/low"].manifest)
 
     model.attempt("PodGroup/default/g")
-    assert text_of(model, "g", "PodGroup") == f"{refusal}ongoing preemption on nominated nodes"
+    assert condition_message(model, "g", "PodGroup") == f"{refusal}ongoing preemption on nominated nodes"
     model.delete("Pod", "default/low")
     model.settle()
     assert model.bindings() == {"default/g-0": "n1"}
@@ -892,7 +905,9 @@ def test_a_victim_keeps_its_room_until_it_has_ended() -> None:
         ),
     ],
 )
-def test_gates(waiting: list[Manifest], gate: str | None) -> None:
+def test_group_is_gated_by_scheduling_gates_missing_group_or_too_few_pods(
+    waiting: list[Manifest], gate: str | None
+) -> None:
     model = model_of(*waiting)
 
     assert model.gate("PodGroup/default/g") == gate
@@ -916,13 +931,15 @@ def succeeded(manifest: Manifest) -> Manifest:
         pytest.param(pod("p", group="g", schedulerName="other"), 0, 0, id="waiting for another scheduler"),
     ],
 )
-def test_who_counts_as_a_member(member: Manifest, created: int, scheduled: int) -> None:
+def test_created_and_scheduled_counts_exclude_finished_and_foreign_pods(
+    member: Manifest, created: int, scheduled: int
+) -> None:
     model = model_of(gang("g", 3), member)
 
     assert (model.created("default/g"), len(model.scheduled("default/g"))) == (created, scheduled)
 
 
-def test_order_of_the_active_lane() -> None:
+def test_active_queue_is_ordered_by_priority_then_arrival() -> None:
     model = model_of(pod("early"), pod("first-of-g", group="g"), pod("late"), gang("g", 1))
     model.now = SECOND
     model.add(pod("newer"))
@@ -937,7 +954,7 @@ def test_order_of_the_active_lane() -> None:
     ]
 
 
-def test_a_failed_attempt_puts_an_entity_behind_those_that_failed_before() -> None:
+def test_failed_attempt_requeues_pod_behind_pods_that_failed_earlier() -> None:
     model = model_of(pod("a"))
     model.settle()
     model.now = SECOND
@@ -966,7 +983,7 @@ def test_a_single_pod_leaves_its_backoff_early_and_a_group_does_not() -> None:
     assert model.bindings() == {"default/p": "n1"}
 
 
-def test_another_attempt_is_allowed_but_not_before_those_that_could_act() -> None:
+def test_useless_retry_is_allowed_but_not_ahead_of_a_schedulable_pod() -> None:
     model = model_of(node("n1", cpu="1"), pod("big", requests={"cpu": "2"}))
     model.settle()
     model.now = 5 * SECOND
@@ -977,7 +994,7 @@ def test_another_attempt_is_allowed_but_not_before_those_that_could_act() -> Non
     assert model.may_try("Pod/default/small")
 
 
-def test_a_dying_pod_without_a_group_leaves_the_queue_untried() -> None:
+def test_terminating_ungrouped_pod_is_skipped_and_leaves_the_queue() -> None:
     model = model_of(pod("p"))
     model.settle()
     model.update(deleting(pod("p")))
@@ -987,7 +1004,7 @@ def test_a_dying_pod_without_a_group_leaves_the_queue_untried() -> None:
     assert model.lane("Pod/default/p") is None
 
 
-def test_a_useless_node_changes_the_text_of_a_refusal_and_not_its_verdict() -> None:
+def test_too_small_new_node_changes_unschedulable_message_but_not_verdict() -> None:
     model = model_of(node("n1", cpu="1"), pod("p", requests={"cpu": "2"}))
     model.settle()
     assert not model.would_read_otherwise("Pod/default/p")
@@ -1004,7 +1021,7 @@ def test_a_useless_node_changes_the_text_of_a_refusal_and_not_its_verdict() -> N
         pytest.param(pod("p", volumes=[{"name": "data"}]), id="volumes"),
     ],
 )
-def test_what_the_model_does_not_know_is_refused(manifest: Manifest) -> None:
+def test_model_rejects_resource_claims_and_volumes_as_out_of_scope(manifest: Manifest) -> None:
     with pytest.raises(OutOfScope):
         Model().add(manifest)
 
@@ -1028,7 +1045,7 @@ def clusters(draw: st.DrawFn) -> list[Manifest]:
 
 
 @given(clusters(), st.lists(st.integers(1, 4), max_size=2))
-def test_at_rest_nothing_could_act_and_no_gang_was_split(
+def test_settled_model_has_no_schedulable_entity_overcommit_or_partial_gang(
     manifests: list[Manifest], new_nodes: list[int]
 ) -> None:
     model = model_of(*manifests)
@@ -1047,7 +1064,7 @@ def test_at_rest_nothing_could_act_and_no_gang_was_split(
 
 
 @given(clusters(), st.data())
-def test_what_falls_due_may_be_tried_also_among_useless_attempts(
+def test_head_of_active_queue_may_be_tried_after_any_allowed_attempts(
     manifests: list[Manifest], data: st.DataObject
 ) -> None:
     model = model_of(*manifests)

@@ -56,7 +56,7 @@ def without_remedies(findings):
     return [replace(each, remedies=()) for each in findings]
 
 
-class Sweeps:
+class RepeatedJobs:
     """`ganger schedule` on three nodes, to which few kinds of job come again and again."""
 
     def __init__(self, log, random):
@@ -119,7 +119,7 @@ def followers_in_sweeps(seed):
         TemporaryDirectory() as folder,
         closing(open_store(Path(folder, "ganger.db"), create=True, durable=False)) as store,
     ):
-        sweeps, followers = Sweeps(EventLog(store, "sweeps"), Random(seed)), 0
+        sweeps, followers = RepeatedJobs(EventLog(store, "sweeps"), Random(seed)), 0
         for step in range(6):
             sweeps.step()
             if step >= 4:
@@ -132,14 +132,14 @@ def with_copies(cluster, random):
     objects = list(cluster.objects)
     for number in range(8):
         job, suffix = random.choice(cluster.waiting[:3]), f"-copy{number}"
-        own = [each for each in cluster.objects if _is_of(job, each)]
+        own = [each for each in cluster.objects if _belongs_to(job, each)]
         if not any(each["spec"].get("nodeName") for each in own):
             made = rfc3339(1_767_225_600 * SECOND + random.randrange(100) * SECOND)
             objects += (_copy(each, suffix, made, random.choice([None, None, 1])) for each in own)
     return objects
 
 
-def _is_of(job, manifest):
+def _belongs_to(job, manifest):
     metadata = manifest["metadata"]
     names = [metadata["name"], *(each["name"] for each in metadata.get("ownerReferences", ()))]
     return metadata.get("namespace") == job.team and job.name in names
@@ -166,29 +166,29 @@ def followers_in_dump(seed):
     running = [each for each in cluster.of_kind("Job") if not each["spec"]["suspend"]]
     for job in random.sample(running, min(random.choice([0, 0, 1, 3]), len(running))):
         ended = cluster.waiting[0]._replace(team=job["metadata"]["namespace"], name=job["metadata"]["name"])
-        objects = [each for each in objects if not _is_of(ended, each)]
+        objects = [each for each in objects if not _belongs_to(ended, each)]
     with TemporaryDirectory() as folder, observed(Path(folder), added(*objects), listed=True) as saved:
         return assert_shared_as_alone(saved, saved.state.at)
 
 
 @settings(max_examples=rounds(10, ci=100), deadline=None)
 @given(SEEDS)
-def test_jobs_of_ganger_schedule(seed):
+def test_shared_findings_equal_per_job_findings_under_ganger_schedule(seed):
     followers_in_sweeps(seed)
 
 
 @settings(max_examples=rounds(10, ci=100), deadline=None)
 @given(SEEDS)
-def test_jobs_of_kube_scheduler_and_kueue(seed):
+def test_shared_findings_equal_per_job_findings_under_kube_scheduler_and_kueue(seed):
     followers_in_dump(seed)
 
 
 @pytest.mark.parametrize("name", sample(SAVED, every=12))
-def test_sweeps_of_the_jobs_of_saved_clusters(name, tmp_path):
+def test_shared_findings_equal_per_job_findings_for_copies_of_saved_jobs(name, tmp_path):
     with observed(tmp_path, added(*as_sweep(SAVED[name], 2)), listed=True) as cluster:
         assert_shared_as_alone(cluster, cluster.state.at)
 
 
-def test_the_generated_jobs_do_share_checks():
+def test_generated_clusters_contain_jobs_that_share_findings():
     assert sum(map(followers_in_sweeps, range(3))) > 10
     assert sum(map(followers_in_dump, range(4))) > 5

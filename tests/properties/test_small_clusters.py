@@ -13,8 +13,8 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from ganger.domain.log import events as ev
-from support.comparing.beside import WatchedBook
-from support.objects.books import MemoryCluster
+from support.comparing.model_checker import CheckedCluster
+from support.objects.memory_clusters import MemoryCluster
 from support.objects.small_clusters import play
 
 _CASES = settings().max_examples ** 2 // 16
@@ -24,13 +24,12 @@ _CASES = settings().max_examples ** 2 // 16
 @settings(max_examples=_CASES)
 @given(seed=st.integers(0, 2**32 - 1), scarce=st.booleans())
 @example(seed=16_954_250, scarce=False)  # a gang that evicts the last Pod with a rule about others
-def test_every_decision_is_that_of_the_model(seed: int, scarce: bool) -> None:
-    play(Random(seed), WatchedBook(), scarce=scarce)
+def test_every_scheduling_decision_matches_the_reference_model(seed: int, scarce: bool) -> None:
+    play(Random(seed), CheckedCluster(), scarce=scarce)
 
 
 @pytest.mark.slow
-def test_the_clusters_are_worth_it() -> None:
-    """All that can be decided comes up among some of them."""
+def test_random_clusters_cover_the_expected_events_outcomes_and_messages() -> None:
     seen = Counter[str]()
     for seed in range(80):
         book = MemoryCluster()

@@ -26,7 +26,7 @@ def as_written(manifest):
     return {name: manifest[name] for name in ("apiVersion", "kind", "spec")} | {"metadata": metadata}
 
 
-def submitted(objects, written):
+def whatif_submit(objects, written):
     with TemporaryDirectory() as folder, observed(Path(folder), added(*objects), listed=True) as saved:
         (job,) = whatif(saved, lambda fork: apply_to_fork(fork, written)).submitted
     return job
@@ -55,11 +55,11 @@ def without_job(cluster, job):
 @given(busy_clusters(waiting=(1, 2, 5, 12)))
 @example(BusyCluster(299, waiting=1))  # the Pods of a Job in Kueue fit only in turn
 @example(BusyCluster(16138, waiting=5))  # only a search finds that its Pods can run in turn
-def test_the_newest_waiting_job_gets_the_verdict_and_the_cause_of_why(cluster):
+def test_whatif_of_newest_waiting_job_gives_same_verdict_and_cause_as_why(cluster):
     job = cluster.waiting[-1]
     before = answer(cluster.objects, job.subject, forks=200)
     others, written = without_job(cluster, job)
-    after = submitted(others, written)
+    after = whatif_submit(others, written)
     assert (before.started, after.starts) == (False, False)
     assert after.findings[0].code == before.findings[0].code
     # `why` also says if the job waits its turn, but gives no outlook if the scheduler disagrees.
@@ -74,7 +74,7 @@ def nodes_to_add(told):
     return {each.for_job for each in told.would_help if each.kind == "addNodes" and each.proved}
 
 
-def kinds_of_tested(told):
+def tested_remedy_kinds(told):
     return {each.kind for each in told.would_help if each.proved}
 
 
@@ -84,12 +84,12 @@ def kinds_of_tested(told):
 @settings(max_examples=rounds(1, ci=4), deadline=None)
 @given(size=st.integers(2, 6), gpus=st.sampled_from([4, 8]), nodes=st.integers(1, 3))
 @example(size=3, gpus=8, nodes=2)
-def test_each_kind_gets_the_verdict_the_count_and_the_nodes_of_why(kind, size, gpus, nodes):
+def test_whatif_and_why_agree_on_cause_and_nodes_to_add_for_each_job_kind(kind, size, gpus, nodes):
     """The nodes have 8 GPUs each, so arithmetic judges both answers."""
     sample, lacking = SAMPLES[kind](size, gpus), -(-size * gpus // 8) - nodes
     cluster = [node(f"n{each}", cpu="64", memory="512Gi", gpu=8) for each in range(nodes)]
     cluster.append(pod("probe", node="n0", namespace="team") | {"status": {"phase": "Running"}})
-    after = submitted(cluster, list(map(as_written, sample.written)))
+    after = whatif_submit(cluster, list(map(as_written, sample.written)))
     assert after.starts is (lacking <= 0), after
     if lacking > 0:
         without_pods = answer([*cluster, *sample.written], after.subject, forks=200)
@@ -102,8 +102,8 @@ def test_each_kind_gets_the_verdict_the_count_and_the_nodes_of_why(kind, size, g
         assert re.search(counted, after.cause)
         assert re.search(counted, before.findings[0].summary)
         assert nodes_to_add(after) == nodes_to_add(before) == {lacking}
-        assert kinds_of_tested(after) >= kinds_of_tested(before) | kinds_of_tested(without_pods)
+        assert tested_remedy_kinds(after) >= tested_remedy_kinds(before) | tested_remedy_kinds(without_pods)
         # No operator runs here. So `why` offers a change of the Pods that an operator composes without proof.
-        assert kinds_of_tested(after) <= {
+        assert tested_remedy_kinds(after) <= {
             each.kind for each in (*before.would_help, *without_pods.would_help)
         }

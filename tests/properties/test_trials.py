@@ -60,7 +60,7 @@ def busy_cluster(store, draw):
     return live.apply(*draw(gangs("wanted")))
 
 
-def outcome(live, edits):
+def trial_outcome(live, edits):
     trial = Trial(live.cluster, live.cluster.state, live.clock.now()).fork()
     goal = goal_for(trial.state, "PodGroup", "default/wanted")
     trial.edit(edits)
@@ -70,7 +70,7 @@ def outcome(live, edits):
 
 @settings(max_examples=rounds(30, ci=600), deadline=None)
 @given(st.data())
-def test_a_trial_ends_as_a_plain_run_does(store, data):
+def test_trial_on_forked_state_has_same_outcome_as_on_a_full_copy(store, data):
     live = busy_cluster(store, data.draw)
     singles = [key for key, each in live.cluster.state.pods.items() if each.group is None]
     possible = [
@@ -79,15 +79,15 @@ def test_a_trial_ends_as_a_plain_run_does(store, data):
     ]
     edits = data.draw(st.lists(st.sampled_from(possible), unique_by=id, max_size=4))
     before = encode_state(live.cluster.state)
-    cheap = outcome(live, edits)
+    cheap = trial_outcome(live, edits)
     assert encode_state(live.cluster.state) == before
     with patch.object(State, "fork", copy_state):
-        assert outcome(live, edits) == cheap
+        assert trial_outcome(live, edits) == cheap
 
 
 @settings(max_examples=rounds(6, ci=150), deadline=None)
 @given(st.data(), st.booleans())
-def test_a_fork_and_its_origin_go_on_without_each_other(store, data, share_pods):
+def test_state_fork_and_its_origin_do_not_affect_each_other(store, data, share_pods):
     live = busy_cluster(store, data.draw).apply(a_node(3)).delete("Node/n0").settle()
     events = [live.cluster.event(position) for position in range(1, live.position + 1)]
     half = data.draw(st.integers(0, len(events)))
@@ -99,7 +99,7 @@ def test_a_fork_and_its_origin_go_on_without_each_other(store, data, share_pods)
         assert encode_state(fold(state, events[half:])) == encode_state(live.cluster.state)
 
 
-def test_other_waiting_gangs_cost_no_decision(store):
+def test_trial_spends_no_search_budget_on_other_waiting_gangs(store):
     live = Live(store, "queued").apply(a_node(0))
     for name, size in [*((f"g{number}", 2) for number in range(20)), ("wanted", 1)]:
         live.apply(group(name, size), *(pod(f"{name}-{at}", gpu=4, group=name) for at in range(size)))
@@ -108,7 +108,7 @@ def test_other_waiting_gangs_cost_no_decision(store):
     assert trial.state.queue.first_due(trial.now).name == "PodGroup/default/g0"
 
 
-def test_a_deadline_ends_a_decision_before_its_next_selector():
+def test_expired_search_budget_interrupts_device_selector_evaluation():
     selector, device = compile_selector('device.driver == "late.example"'), device_view("late.example", {})
     with pytest.raises(BudgetExhausted), interrupted_by(SearchBudget(stop=lambda: True)):
         selector.matches(device)

@@ -12,7 +12,7 @@ from real_cluster.cluster import RealCluster, has_ended, node_of
 
 
 @contextmanager
-def reading(location: str) -> Iterator[Cluster]:
+def open_log(location: str) -> Iterator[Cluster]:
     """The log that a scheduler writes. A store in a file is created."""
     store = open_store(location, create=True)
     try:
@@ -21,7 +21,7 @@ def reading(location: str) -> Iterator[Cluster]:
         store.close()
 
 
-def unrest(
+def unsettled(
     log: Cluster, cluster: RealCluster, pods: dict[str, Manifest], *, every_backoff: bool = True
 ) -> list[str]:
     """How the State differs from `pods` and the nodes of the server, and what is still to decide or bind.
@@ -41,7 +41,7 @@ def unrest(
         )
         for each in state.pods.values()
     }
-    listed = {_facts(name, each) for name, each in pods.items()}
+    listed = {_pod_facts(name, each) for name, each in pods.items()}
     known |= {(name,) for name in state.nodes.names()}
     listed |= {(name,) for name in cluster.objects("Node")}
     due = [
@@ -57,7 +57,7 @@ def unrest(
     ]
 
 
-def _facts(name: str, pod: Manifest) -> tuple[object, ...]:
+def _pod_facts(name: str, pod: Manifest) -> tuple[object, ...]:
     """The log does not follow the labels of a Pod that has ended."""
     metadata = pod["metadata"]
     labels = tuple(sorted(metadata.get("labels", {}).items()))

@@ -12,7 +12,13 @@ from typing import Any
 
 from ganger.testing.manifests import Manifest, pod
 from real_cluster.gateway import Gateway, gateway
-from support.api_servers.real_api_server import TIMEOUT_S, RealApiServer, real_api_server, running, wait_until
+from support.api_servers.real_api_server import (
+    TIMEOUT_S,
+    RealApiServer,
+    real_api_server,
+    run_program,
+    wait_until,
+)
 from support.api_servers.scripted_api_server import write_kubeconfig
 from support.api_servers.shared_planes import shared_api_server
 from support.commands.deployed import SCHEDULER, deployed
@@ -83,8 +89,7 @@ def shared_cluster(folder: Path, *, controllers: str = "", forked: bool = True) 
 
 
 @contextmanager
-def stopped(process: subprocess.Popen[bytes]) -> Iterator[None]:
-    """Pause `process`."""
+def paused(process: subprocess.Popen[bytes]) -> Iterator[None]:
     process.send_signal(signal.SIGSTOP)
     try:
         yield
@@ -102,7 +107,7 @@ class RealCluster:
         self._starts = count(1)
         for kind, path in _DEPLOYED.items():
             server.post(path, *deployed(kind, SCHEDULER).values())
-        token = self._ask("POST", f"{_DEPLOYED['ServiceAccount']}/ganger-scheduler/token", _FOR_A_DAY)
+        token = self._request("POST", f"{_DEPLOYED['ServiceAccount']}/ganger-scheduler/token", _FOR_A_DAY)
         user = {"token": token["status"]["token"]}
         self._kubeconfig = write_kubeconfig(folder, server.url, cluster=server.cluster, user=user)
         self._reached_as = {"cluster": server.cluster, "user": user}
@@ -142,7 +147,7 @@ class RealCluster:
 
     def kube_scheduler(self) -> AbstractContextManager[subprocess.Popen[bytes]]:
         """kube-scheduler with its default profile. Its client may send as many requests as ganger's."""
-        return running(
+        return run_program(
             self.folder,
             "kube-scheduler",
             kubeconfig=self.folder / "admin.kubeconfig",
@@ -154,13 +159,13 @@ class RealCluster:
 
     def objects(self, kind: str) -> dict[str, Manifest]:
         """By name."""
-        return {each["metadata"]["name"]: each for each in self._ask("GET", _PATHS[kind])["items"]}
+        return {each["metadata"]["name"]: each for each in self._request("GET", _PATHS[kind])["items"]}
 
     def create(self, *manifests: Manifest) -> None:
         """Create objects with their `status`. A Node is ready at once, and a class can be used."""
         for manifest in manifests:
             kind, name = manifest["kind"], manifest["metadata"]["name"]
-            self._ask("POST", _PATHS[kind], manifest)
+            self._request("POST", _PATHS[kind], manifest)
             if kind == "Node":
                 self.patch(kind, name, {"spec": {"taints": manifest.get("spec", {}).get("taints")}})
             elif kind == "PriorityClass":
@@ -184,10 +189,10 @@ class RealCluster:
         wait_until(is_added, f"admission knows {given}")
 
     def patch(self, kind: str, name: str, changes: Manifest) -> None:
-        self._ask("PATCH", f"{_PATHS[kind]}/{name}", changes)
+        self._request("PATCH", f"{_PATHS[kind]}/{name}", changes)
 
     def delete(self, kind: str, name: str, **options: Any) -> None:
-        self._ask("DELETE", f"{_PATHS[kind]}/{name}", options, may_be_gone=True)
+        self._request("DELETE", f"{_PATHS[kind]}/{name}", options, may_be_gone=True)
 
     def clear(self, *, keep_nodes: bool = False) -> None:
         """Delete all that `create` can make."""
@@ -197,9 +202,9 @@ class RealCluster:
                     if not name.startswith("system-"):
                         self.delete(kind, name)
             elif kind != "Node" or not keep_nodes:
-                self._ask("DELETE", path, {"gracePeriodSeconds": 0, "propagationPolicy": "Background"})
+                self._request("DELETE", path, {"gracePeriodSeconds": 0, "propagationPolicy": "Background"})
         for name in self.objects("Pod"):
-            self._ask(
+            self._request(
                 "PATCH", f"{_PATHS['Pod']}/{name}", {"metadata": {"finalizers": None}}, may_be_gone=True
             )
         wait_until(lambda: not self.objects("Pod"), "all Pods are deleted")
@@ -211,13 +216,13 @@ class RealCluster:
                 self.delete("Pod", name, gracePeriodSeconds=0)
             elif node_of(each) and each["status"]["phase"] == "Pending":
                 path, running_now = f"{_PATHS['Pod']}/{name}/status", {"status": {"phase": "Running"}}
-                self._ask("PATCH", path, running_now, may_be_gone=True)
+                self._request("PATCH", path, running_now, may_be_gone=True)
 
     def finish(self, members: list[Manifest]) -> None:
         """Let the containers of these Pods end without an error."""
         for each in members:
             path = f"{_PATHS['Pod']}/{each['metadata']['name']}/status"
-            self._ask("PATCH", path, {"status": {"phase": "Succeeded"}}, may_be_gone=True)
+            self._request("PATCH", path, {"status": {"phase": "Succeeded"}}, may_be_gone=True)
 
     def wait_for(self, holds: Callable[[dict[str, Manifest]], object], what: str) -> dict[str, Manifest]:
         """Act as the kubelets until `holds` for the Pods, and return those."""
@@ -231,7 +236,7 @@ class RealCluster:
         wait_until(is_reached, what)
         return pods
 
-    def _ask(self, method: str, path: str, body: object = None, *, may_be_gone: bool = False) -> Any:
+    def _request(self, method: str, path: str, body: object = None, *, may_be_gone: bool = False) -> Any:
         media = "application/merge-patch+json" if method == "PATCH" else "application/json"
         content = None if body is None else json.dumps(body, default=str)
         reply = self.client.request(method, path, content=content, headers={"Content-Type": media})

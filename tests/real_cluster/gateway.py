@@ -80,7 +80,7 @@ class _Forwarder(BaseHTTPRequestHandler):
 
     def do_GET(self) -> None:
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        if (refusal := self._judge()) is not None:
+        if (refusal := self._check_request()) is not None:
             self._refuse(refusal)
             return
         self._upstream.request(self.command, self.path, body or None, dict(self.headers))
@@ -98,7 +98,7 @@ class _Forwarder(BaseHTTPRequestHandler):
 
     do_POST = do_PATCH = do_PUT = do_DELETE = do_GET  # noqa: N815 — the names of http.server
 
-    def _judge(self) -> Refusal | None:
+    def _check_request(self) -> Refusal | None:
         if self.command == "GET" or self.path.endswith("reviews"):
             return None
         if "/leases/" in self.path:

@@ -9,7 +9,7 @@ from typing import Any
 from ganger.simulate.scenarios import Scenario
 from ganger.testing.manifests import Manifest
 from ganger.worker.cluster import Cluster
-from real_cluster.at_rest import unrest
+from real_cluster.at_rest import unsettled
 from real_cluster.cluster import (
     RealCluster,
     condition_of,
@@ -17,10 +17,10 @@ from real_cluster.cluster import (
     gangs_of,
     is_unschedulable,
     node_of,
-    stopped,
+    paused,
 )
 
-PATIENCE_S = 60
+SETTLE_TIMEOUT_S = 60
 _KINDS = {"Node", "Pod", "PodDisruptionBudget", "PodGroup", "PriorityClass"}
 _SAID_BY_PODS = {"schedulingPolicy", "priority", "priorityClassName", "preemptionPolicy", "workloadRef"}
 
@@ -88,7 +88,7 @@ class LabelledRun:
             if step in ("apply", "delete"):
                 # A step is one batch. Requests are not, so the scheduler sees them only afterwards.
                 self._before_step = self._log.log.head().position
-                with stopped(self._scheduler):
+                with paused(self._scheduler):
                     (self._apply if step == "apply" else self._delete)(argument)
             elif faults := self._settle(
                 argument if step == "expect" else {},
@@ -153,26 +153,26 @@ class LabelledRun:
 
         After the last change, a backoff that no attempt follows need not run out.
         """
-        until = time.monotonic() + PATIENCE_S
+        until = time.monotonic() + SETTLE_TIMEOUT_S
         while True:
             pods = self._cluster.objects("Pod")
             if kubelets:
                 self._cluster.act_as_kubelets(pods)
-            busy = unrest(self._log, self._cluster, pods, every_backoff=not is_last)
-            faults = [*self._unmet(expected, pods), *busy]
+            busy = unsettled(self._log, self._cluster, pods, every_backoff=not is_last)
+            faults = [*self._unmet_expectations(expected, pods), *busy]
             if not faults and pods == self._cluster.objects("Pod"):
                 return []
             if time.monotonic() > until or self._scheduler.poll() is not None:
                 return faults or ["the Pods do not come to rest"]
             time.sleep(0.03)
 
-    def _unmet(self, expected: dict[str, Any], pods: dict[str, Manifest]) -> Iterator[str]:
+    def _unmet_expectations(self, expected: dict[str, Any], pods: dict[str, Manifest]) -> Iterator[str]:
         """What is expected of Pods. The labels give no PodGroup whose conditions and texts could be read."""
         assert expected.keys() <= {*_STANDINGS, "count", "nodes", "conditions", "explain"}
         for standing in _STANDINGS:
             for name in expected.get(standing, ()):
                 if not _STANDINGS[standing](pods.get(name)):
-                    yield f"expected {name} {standing}, it is {_described(pods.get(name))}"
+                    yield f"expected {name} {standing}, it is {_describe_pod(pods.get(name))}"
         for group in expected.get("count", ()):
             for standing in group.keys() - {"pods"}:
                 found = [name for name in group["pods"] if _STANDINGS[standing](pods.get(name))]
@@ -180,7 +180,7 @@ class LabelledRun:
                     yield f"expected {group[standing]} of {group['pods']} {standing}, got {found}"
         for name, nodes in expected.get("nodes", {}).items():
             if name not in pods or node_of(pods[name]) not in ([nodes] if isinstance(nodes, str) else nodes):
-                yield f"expected {name} on {nodes}, it is {_described(pods.get(name))}"
+                yield f"expected {name} on {nodes}, it is {_describe_pod(pods.get(name))}"
         for wanted in (each for each in expected.get("conditions", ()) if each["kind"] == "Pod"):
             condition = condition_of(pods[wanted["name"]], wanted["type"]) if wanted["name"] in pods else {}
             if any(condition.get(part) != wanted[part] for part in wanted.keys() & {"status", "reason"}):
@@ -195,7 +195,7 @@ _STANDINGS = {
 }
 
 
-def _described(pod: Manifest | None) -> str:
+def _describe_pod(pod: Manifest | None) -> str:
     return "gone" if pod is None else f"on {node_of(pod)}, with {condition_of(pod)}"
 
 

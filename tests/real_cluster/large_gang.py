@@ -12,14 +12,14 @@ GPUS = NODES * PER_NODE
 ROUNDS = 2 * GPUS
 
 
-def holding_at_once(folder: Path) -> tuple[str, str]:
+def immediate_hold_options(folder: Path) -> tuple[str, str]:
     """The options of `ganger schedule` under which a gang holds nodes without a wait."""
     file = folder / "policy.json"
     file.write_text(json.dumps(configuration(ganger={"policy": "gpu", "holdAfter": "0s", "holdFactor": 0})))
     return "--config", str(file)
 
 
-def small_jobs_before_it(cluster: RealCluster, scheduler: str) -> Iterator[tuple[int, int]]:
+def gpus_of_gang_and_small_jobs(cluster: RealCluster, scheduler: str) -> Iterator[tuple[int, int]]:
     """The GPUs of the gang and of small jobs, each time that one of those has ended and another has come."""
     spec = {"schedulerName": scheduler, "restartPolicy": "Never"}
     cluster.create(*(node(f"n{number}", gpu=PER_NODE) for number in range(NODES)))
@@ -29,10 +29,10 @@ def small_jobs_before_it(cluster: RealCluster, scheduler: str) -> Iterator[tuple
     for number in range(ROUNDS):
         cluster.finish([pods[f"small-{number}"]])
         pods = _submit(cluster, pod(f"small-{GPUS + number}", gpu=1, **spec))
-        if not _running(pods, "small"):
-            pods = cluster.wait_for(lambda pods: _running(pods, "large") == NODES, "the gang is bound")
-        yield _running(pods, "large") * PER_NODE, _running(pods, "small")
-        if _running(pods, "large"):
+        if not _count_running(pods, "small"):
+            pods = cluster.wait_for(lambda pods: _count_running(pods, "large") == NODES, "the gang is bound")
+        yield _count_running(pods, "large") * PER_NODE, _count_running(pods, "small")
+        if _count_running(pods, "large"):
             return
 
 
@@ -45,7 +45,7 @@ def _submit(cluster: RealCluster, *new: Manifest) -> dict[str, Manifest]:
     )
 
 
-def _running(pods: dict[str, Manifest], prefix: str) -> int:
+def _count_running(pods: dict[str, Manifest], prefix: str) -> int:
     return sum(
         name.startswith(prefix) and bool(node_of(each)) and not has_ended(each) for name, each in pods.items()
     )

@@ -28,8 +28,7 @@ Show = Callable[[str, dict[str, Manifest]], None]
 """Is told what has happened, and the Pods at that moment."""
 
 
-def holding(pods: dict[str, Manifest]) -> dict[str, int]:
-    """The GPUs which each Job holds."""
+def gpus_by_job(pods: dict[str, Manifest]) -> dict[str, int]:
     gangs = gangs_of(pods)
     return {
         job: sum(bool(node_of(each)) and not has_ended(each) for each in gangs.get(job, ())) for job in JOBS
@@ -39,7 +38,7 @@ def holding(pods: dict[str, Manifest]) -> dict[str, int]:
 def under_kube_scheduler(cluster: RealCluster, show: Show) -> None:
     """Return when kube-scheduler has bound or refused every Pod."""
     _add_halves(cluster, "default-scheduler")
-    pods = cluster.wait_for(lambda pods: sum(holding(pods).values()) == GPUS, "the first Pods are bound")
+    pods = cluster.wait_for(lambda pods: sum(gpus_by_job(pods).values()) == GPUS, "the first Pods are bound")
     show("each Job has half of its Pods", pods)
     _add_the_rest(cluster)
     show("each Job has all of its Pods", cluster.wait_for(_all_are_decided, "all Pods are tried"))
@@ -56,8 +55,8 @@ def under_ganger(cluster: RealCluster, show: Show) -> None:
     pods = cluster.wait_for(_all_are_decided, "all Pods are tried")
     show("each Job has all of its Pods", pods)
     for _ in JOBS:
-        job = max(JOBS, key=holding(pods).__getitem__)
-        assert holding(pods)[job] == GPUS, f"no Job has all GPUs: {holding(pods)}"
+        job = max(JOBS, key=gpus_by_job(pods).__getitem__)
+        assert gpus_by_job(pods)[job] == GPUS, f"no Job has all GPUs: {gpus_by_job(pods)}"
         cluster.finish(gangs_of(pods)[job])
         pods = cluster.wait_for(lambda pods: all(map(node_of, pods.values())), "the other Job is bound")
         show(f"{job} has ended", pods)
@@ -86,12 +85,15 @@ def _add_the_rest(cluster: RealCluster) -> None:
 
 
 def _all_are_decided(pods: dict[str, Manifest]) -> bool:
-    bound, refused = sum(holding(pods).values()), sum(map(is_unschedulable, pods.values()))
+    bound, refused = sum(gpus_by_job(pods).values()), sum(map(is_unschedulable, pods.values()))
     return bound >= GPUS and bound + refused == GPUS * len(JOBS)
 
 
 def _print(what: str, pods: dict[str, Manifest]) -> None:
-    print(f"  {what:32}" + ", ".join(f"{job} uses {gpus}" for job, gpus in holding(pods).items()), flush=True)
+    print(
+        f"  {what:32}" + ", ".join(f"{job} uses {gpus}" for job, gpus in gpus_by_job(pods).items()),
+        flush=True,
+    )
 
 
 def _print_large_gang(cluster: RealCluster, scheduler: str) -> None:
@@ -99,7 +101,7 @@ def _print_large_gang(cluster: RealCluster, scheduler: str) -> None:
     print(
         f"\n  Now a gang needs {large_gang.NODES} whole nodes, and jobs of one GPU keep coming.", flush=True
     )
-    for ended, (large, small) in enumerate(large_gang.small_jobs_before_it(cluster, scheduler), 1):
+    for ended, (large, small) in enumerate(large_gang.gpus_of_gang_and_small_jobs(cluster, scheduler), 1):
         print(
             f"  {f'small job {ended} has ended':32}the gang uses {large}, small jobs use {small}",
             flush=True,
@@ -127,7 +129,7 @@ def main() -> int:
         cluster.clear()
         print("\nWith two labels, `schedulerName: ganger` and the policy gpu:")
         store = f"{folder}/ganger.db"
-        with cluster.ganger(store, *large_gang.holding_at_once(Path(folder))):
+        with cluster.ganger(store, *large_gang.immediate_hold_options(Path(folder))):
             under_ganger(cluster, _print)
             _print_large_gang(cluster, "ganger")
             print("  ganger held the nodes for it. This demo holds at once; the default is after 12 hours.")

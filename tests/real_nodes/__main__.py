@@ -13,8 +13,8 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from real_nodes import guest
-from real_nodes.cluster import visiting
-from real_nodes.playing import PATIENCE_S, SITUATIONS, needs_guest, play_all
+from real_nodes.cluster import temporary_namespace
+from real_nodes.playing import SITUATIONS, STEP_TIMEOUT_S, needs_guest, play_all
 from support.api_servers.real_api_server import ASSETS, has_programs, real_api_server
 
 
@@ -29,13 +29,13 @@ def main() -> int:
     names = [name for name in named if not (options.context and needs_guest(SITUATIONS[name]))]
     kubectl = shutil.which("kubectl", path=ASSETS) or shutil.which("kubectl")
     if not names:
-        return _cannot(f"no situation that can run here has {' or '.join(options.only)} in its name")
+        return _cannot_run(f"no situation that can run here has {' or '.join(options.only)} in its name")
     if not options.context and not has_programs():
-        return _cannot("KUBEBUILDER_ASSETS names no folder with a control plane: see CONTRIBUTING.md")
+        return _cannot_run("KUBEBUILDER_ASSETS names no folder with a control plane: see CONTRIBUTING.md")
     if not kubectl:
-        return _cannot("kubectl is missing: it is neither in KUBEBUILDER_ASSETS nor in PATH")
-    if not options.context and (lacking := guest.lacking()):
-        return _cannot(lacking)
+        return _cannot_run("kubectl is missing: it is neither in KUBEBUILDER_ASSETS nor in PATH")
+    if not options.context and (lacking := guest.missing_prerequisite()):
+        return _cannot_run(lacking)
     for each in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(each, signal.default_int_handler)
     began, failed, folder = time.monotonic(), 0, Path(tempfile.mkdtemp(prefix="ganger-nodes-"))
@@ -48,12 +48,12 @@ def main() -> int:
                 ("--kubeconfig", str(folder / "admin.kubeconfig"), "--context", "real"),
                 guest.IMAGE,
             )
-        cluster = stack.enter_context(visiting(kubectl, flags, folder, shell))
+        cluster = stack.enter_context(temporary_namespace(kubectl, flags, folder, shell))
         print(f"Namespace {cluster.name}; logs and answers are in {folder}", flush=True)
-        end = time.monotonic() + (PATIENCE_S if shell else 0)
+        end = time.monotonic() + (STEP_TIMEOUT_S if shell else 0)
         while not (node := cluster.usable_node()):
             if time.monotonic() > end:
-                return _cannot("no node is ready and without taints")
+                return _cannot_run("no node is ready and without taints")
             time.sleep(2)
         for name, fault in play_all(cluster, node, image, names):
             failed += bool(fault)
@@ -63,7 +63,7 @@ def main() -> int:
     return 1 if failed else 0
 
 
-def _cannot(reason: str) -> int:
+def _cannot_run(reason: str) -> int:
     print(reason, file=sys.stderr)
     return 2
 
@@ -73,6 +73,6 @@ if __name__ == "__main__":
         sys.exit(main())
     except subprocess.CalledProcessError as error:
         said = " ".join(os.fsdecode(error.stderr or "").split())
-        sys.exit(_cannot(f"{shlex.join(map(str, error.cmd))} failed: {said}"))
+        sys.exit(_cannot_run(f"{shlex.join(map(str, error.cmd))} failed: {said}"))
     except KeyboardInterrupt:
         sys.exit(130)

@@ -43,7 +43,7 @@ class Cluster:
 
 
 @contextmanager
-def visiting(
+def temporary_namespace(
     kubectl: str, flags: tuple[str, ...], folder: Path, shell: Callable[[str], object] | None
 ) -> Iterator[Cluster]:
     """All that it makes in the cluster is deleted at the end."""
@@ -61,7 +61,7 @@ def visiting(
         yield cluster
 
 
-def seen(objects: list[Manifest], prefix: str) -> str:
+def describe_objects(objects: list[Manifest], prefix: str) -> str:
     """A line for each Node, and for each Job, Pod and Event whose name has `prefix`. They are sorted."""
     lines = []
     for each in objects:

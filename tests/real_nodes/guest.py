@@ -41,8 +41,8 @@ highres=off psi=0 audit=0 randomize_kstack_offset=off nowatchdog lsm=capability"
 """Most of these make an emulated guest faster."""
 
 
-def lacking() -> str | None:
-    """What this machine needs before it can run the guest."""
+def missing_prerequisite() -> str | None:
+    """Return what this machine lacks to run the guest; None if it lacks nothing."""
     if not shutil.which(_QEMU):
         return f"{_QEMU} is missing: apt install qemu-system-x86"
     if not _KUBELET.is_file():
@@ -56,7 +56,7 @@ def lacking() -> str | None:
 @contextmanager
 def guest(folder: Path, port: int) -> Iterator[Callable[[str], object]]:
     """Boot a node of the API server at `port`. Yields what sends a command to its shell."""
-    built = _built()
+    built = _guest_folder()
     relay = f"{shlex.quote(str(built / 'busybox'))} nc 127.0.0.1 {port}"
     # Where the processor cannot virtualize, /dev/kvm may still open, and the guest then never boots.
     kvm = "-accel kvm" if re.search(r"\b(vmx|svm)\b", Path("/proc/cpuinfo").read_text()) else ""
@@ -86,7 +86,7 @@ def guest(folder: Path, port: int) -> Iterator[Callable[[str], object]]:
             qemu.kill()
 
 
-def _built() -> Path:
+def _guest_folder() -> Path:
     """The folder with kernel and disk. It is built again when the kubelet or this recipe changes."""
     digest = hashlib.sha256(b"".join(each.read_bytes() for each in (Path(__file__), _INIT, _KUBELET)))
     built = Path.home() / ".cache" / "ganger" / f"guest-{digest.hexdigest()[:12]}"

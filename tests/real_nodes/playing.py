@@ -13,12 +13,12 @@ import yaml
 
 from ganger.testing.manifests import Manifest
 from real_cluster.cluster import gang_labels
-from real_nodes.cluster import Cluster, seen
+from real_nodes.cluster import Cluster, describe_objects
 
 Step = dict[str, Any]
 SITUATIONS: dict[str, list[Step]] = yaml.safe_load(Path(__file__).with_name("situations.yaml").read_text())
 
-PATIENCE_S = 420
+STEP_TIMEOUT_S = 420
 _LAG_S = 15
 """How far a log may be behind the cluster."""
 _AT_ONCE = 5
@@ -85,34 +85,34 @@ def _play(
         if "kubectl" in step:
             cluster.kubectl(*shlex.split(step["kubectl"]))
         try:
-            yield from _reach(step, prefix)
+            yield from _wait_for_step(step, prefix)
             if "says" in step:
-                _ask(cluster, jobs[-1], step, None)
-                _ask(cluster, jobs[-1], step, log)
+                _check_why(cluster, jobs[-1], step, None)
+                _check_why(cluster, jobs[-1], step, log)
         except Failure as failure:
             faults.append(str(failure))
     cluster.kubectl("delete", "job", *jobs, "--wait=false")
     if log == "schedule":
         try:
-            yield from _reach({"until": [r"\A(?![\s\S]*^Pod )"]}, prefix)
+            yield from _wait_for_step({"until": [r"\A(?![\s\S]*^Pod )"]}, prefix)
         except Failure as failure:
             faults.append(str(failure))
     return "\n".join(faults)
 
 
-def _reach(step: Step, prefix: str) -> Generator[None, list[Manifest], None]:
-    end = time.monotonic() + PATIENCE_S
+def _wait_for_step(step: Step, prefix: str) -> Generator[None, list[Manifest], None]:
+    end = time.monotonic() + STEP_TIMEOUT_S
     while True:
-        text = seen((yield), prefix)
+        text = describe_objects((yield), prefix)
         if "never" in step and re.search(step["never"], text):
             raise Failure(f"the cluster must never show {step['never']}:\n{text}")
         if all(re.search(each, text, re.MULTILINE) for each in step.get("until", ())):
             return
         if time.monotonic() > end:
-            raise Failure(f"the cluster did not reach {step['until']} in {PATIENCE_S} s:\n{text}")
+            raise Failure(f"the cluster did not reach {step['until']} in {STEP_TIMEOUT_S} s:\n{text}")
 
 
-def _ask(cluster: Cluster, job: str, step: Step, log: str | None) -> None:
+def _check_why(cluster: Cluster, job: str, step: Step, log: str | None) -> None:
     """The live answer has one try. All answers are kept in `answers.log`."""
     code, end = step.get("exit", 1), time.monotonic() + (_LAG_S if log else 0)
     wanted = [*step["says"], *(() if log else step.get("live_says", ()))]

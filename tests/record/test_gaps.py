@@ -1,4 +1,4 @@
-"""Which breaks of a watch get into the log."""
+"""The breaks of a watch that are logged as gaps."""
 
 import pytest
 
@@ -21,7 +21,7 @@ def broken(cause: GapCause, *scopes: Scope) -> GapTracker:
     return gaps
 
 
-def test_the_moment_between_two_watches_is_no_gap() -> None:
+def test_quick_watch_reconnect_is_not_logged_as_a_gap() -> None:
     gaps = broken("unreachable")
     assert (gaps.take_due_events(5), gaps.unwatched_since("pods")) == ([], None)
     gaps.on_watch_resumed(PODS, 9)
@@ -57,21 +57,23 @@ def test_a_watch_that_is_accepted_and_then_expires_does_not_end_the_gap() -> Non
         pytest.param(Scope("events", "Event"), "expired", [], id="Events have no bookmarks"),
     ],
 )
-def test_a_short_list(scope: Scope, cause: GapCause, expected: list[NotWatched]) -> None:
+def test_short_relist_is_logged_as_gap_only_if_object_changes_were_lost(
+    scope: Scope, cause: GapCause, expected: list[NotWatched]
+) -> None:
     gaps = broken(cause, scope)
     gaps.on_list_ended(scope, 2)
     gaps.on_watch_resumed(scope, 3)
     assert gaps.take_due_events(9 * SECOND) == expected
 
 
-def test_a_kind_is_watched_when_it_is_in_all_namespaces() -> None:
+def test_gap_stays_open_until_kind_is_watched_in_all_its_namespaces() -> None:
     first, second = (PODS._replace(namespace=name) for name in "ab")
     gaps = broken("forbidden", first, second)
     gaps.on_watch_resumed(first, 2)
     assert gaps.take_due_events(9 * SECOND) == [gap("forbidden", 1)]
 
 
-def test_a_right_that_is_missing_after_a_restart_becomes_the_cause() -> None:
+def test_forbidden_watch_after_restart_changes_gap_cause_to_forbidden() -> None:
     gaps = GapTracker()
     gaps.resume(["pods"], [], stopped_at=2)
     assert gaps.take_due_events(3) == [gap("stopped", 2)]

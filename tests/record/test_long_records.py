@@ -27,13 +27,15 @@ from support.commands.record_process import RecordProcess
 from support.objects.build import node, pod
 from support.running.advising import Advising, refused
 from support.running.observed import RECORDINGS, read_changes
-from support.running.record_writing import cluster_of, listed_pod, seen, told, writer_of
-from support.stores.growing import wait_for
+from support.running.record_writing import cluster_of, event_keys, listed_pod, seen, writer_of
+from support.stores.waiting import wait_for
 from support.suite.rounds import sample
 
 
 @pytest.mark.sampled(every=2)
-def test_a_backup_during_writes_and_prunes_can_be_recorded_into(store: Store, tmp_path: Path) -> None:
+def test_backup_taken_during_writes_and_prunes_restores_and_resumes_recording(
+    store: Store, tmp_path: Path
+) -> None:
     log, stop = EventLog(store, "default"), threading.Event()
     writer = writer_of(log)
     writer.write([seen(listed_pod("a/old")), seen(listed_pod("a/p0"))], {"pods": "0"})
@@ -64,13 +66,13 @@ def test_a_backup_during_writes_and_prunes_can_be_recorded_into(store: Store, tm
         assert verify_log(restored, deep=True) == head
         again = writer_of(restored)
         listed = "a/old", f"a/p{again.versions()['pods']}", "a/new"
-        assert told(again.write([seen(listed_pod(key)) for key in listed], {})) == ["PodAdded a/new"]
+        assert event_keys(again.write([seen(listed_pod(key)) for key in listed], {})) == ["PodAdded a/new"]
         assert set(cluster_of(restored).state.pods) == set(listed)
 
 
 @pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("name", ["gang-lacks-gpus", "mixed-reasons", "preemption-by-gang"])
-def test_advice_is_carried_and_made_again_after_every_cut(sqlite_store: Store, name: str) -> None:
+def test_recorded_advice_survives_and_replays_after_each_prune(sqlite_store: Store, name: str) -> None:
     record = Advising(sqlite_store)
     record.write(read_changes(RECORDINGS / f"{name}.jsonl"))
     cluster, log = record.cluster, record.cluster.log
@@ -84,7 +86,9 @@ def test_advice_is_carried_and_made_again_after_every_cut(sqlite_store: Store, n
 
 
 @pytest.mark.parametrize(("cpu", "agrees"), [("1", False), ("100", True), ("1000", True)])
-def test_why_keeps_the_agreement_on_a_pruned_refusal(sqlite_store: Store, cpu: str, agrees: bool) -> None:
+def test_why_agreement_with_scheduler_is_unchanged_after_pruning(
+    sqlite_store: Store, cpu: str, agrees: bool
+) -> None:
     record = Advising(sqlite_store, node("n1"))
     record.see(refused(pod("a", cpu=cpu)))
     record.see(node("n2", cpu="200"))
@@ -94,7 +98,7 @@ def test_why_keeps_the_agreement_on_a_pruned_refusal(sqlite_store: Store, cpu: s
     assert why(record.cluster, POD, "default/a").agrees is agrees
 
 
-def test_whatif_in_the_past_schedules_a_pod_that_came_later_and_is_gone(sqlite_store: Store) -> None:
+def test_whatif_from_past_position_includes_pod_created_and_deleted_later(sqlite_store: Store) -> None:
     record, big = Advising(sqlite_store, node("n1")), refused(pod("big", cpu="100"))
     before = Moment(record.cluster.position, record.clock.now())
     record.see(big)
@@ -104,7 +108,7 @@ def test_whatif_in_the_past_schedules_a_pod_that_came_later_and_is_gone(sqlite_s
     assert [each.entity for each in found.differences] == ["Pod/default/big"]
 
 
-def test_a_gap_that_lasts_is_not_pruned(log: EventLog) -> None:
+def test_open_watch_gap_survives_pruning(log: EventLog) -> None:
     writer = writer_of(log)
     gaps = [
         NotWatched(cause="paused", kinds=("pods",), since=1, until=2),
@@ -117,7 +121,7 @@ def test_a_gap_that_lasts_is_not_pruned(log: EventLog) -> None:
     assert [(gap.kinds, gap.until) for _, gap in gaps_by_kind(log)] == [(("nodes",), None), (("pods",), 4)]
 
 
-def test_record_with_retain_forgets_what_is_gone(
+def test_record_with_retain_prunes_history_of_deleted_pods(
     sqlite_store: Store, sqlite_path: Path, tmp_path: Path
 ) -> None:
     log = EventLog(sqlite_store, "default")

@@ -16,7 +16,7 @@ def _nominated(manifest: Manifest, to: str | None) -> Manifest:
     return {**manifest, "status": {**manifest.get("status", {}), "nominatedNodeName": to}}
 
 
-def test_a_pod_is_rightly_refused_while_the_victim_of_another_ends(sqlite_store: Store) -> None:
+def test_advice_is_unschedulable_while_node_is_nominated_to_a_preemptor(sqlite_store: Store) -> None:
     urgent = pod("urgent", cpu="4", priority=9)
     record = Advising(sqlite_store, node("n1", cpu="4"), pod("victim", cpu="3", node="n1"), urgent)
     record.see(_nominated(refused(urgent), "n1"))
@@ -29,7 +29,9 @@ def test_a_pod_is_rightly_refused_while_the_victim_of_another_ends(sqlite_store:
 
 
 @pytest.mark.parametrize(("cpu", "is_named"), [("2", True), ("5", False)], ids=["would fit", "too large"])
-def test_why_names_the_pod_for_which_room_is_reserved(sqlite_store: Store, cpu: str, is_named: bool) -> None:
+def test_why_names_the_nominated_pod_only_if_its_reservation_blocks(
+    sqlite_store: Store, cpu: str, is_named: bool
+) -> None:
     record = Advising(sqlite_store, node("n1", cpu="4"))
     for name, priority, to in (("urgent", 9, "n1"), ("low", -1, "n1"), ("lost", 9, "gone")):
         record.see(_nominated(pod(name, cpu="3", priority=priority), to))
@@ -42,7 +44,7 @@ def test_why_names_the_pod_for_which_room_is_reserved(sqlite_store: Store, cpu: 
     )
 
 
-def test_the_state_has_the_last_nomination_whatever_else_changes(sqlite_store: Store) -> None:
+def test_state_tracks_latest_nominated_node_and_clears_it_on_binding(sqlite_store: Store) -> None:
     record, nodes = Advising(sqlite_store, node("n1")), (None, "n1", "gone")
     for number, (first, then, label) in enumerate(product(nodes, nodes, "ab")):
         name = f"p{number}"

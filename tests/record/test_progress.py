@@ -8,7 +8,7 @@ from ganger.sources.api_server.lists import Collection
 PODS = Scope.of(Collection(POD))
 
 
-def test_the_moment_between_a_list_and_its_watch_is_no_failure() -> None:
+def test_progress_line_shows_listing_not_failure_between_list_and_watch() -> None:
     figures = RecorderStats()
     for arrival in (WatchBroke(PODS, 0, "listing"), ListBegan(PODS), ListEnded(PODS, "7")):
         figures.count_arrival(arrival)

@@ -33,10 +33,10 @@ from support.running.record_writing import (
     NODE,
     NOW,
     cluster_of,
+    event_keys,
     listed_pod,
     observations_of,
     seen,
-    told,
     writer_of,
 )
 from support.suite.rounds import rounds, sample
@@ -53,8 +53,8 @@ def _recording(path: Path) -> list[Observation]:
     return [UNREADABLE, *observations_of(read_changes(path)), UNREADABLE]
 
 
-def _there(observations: list[Observation]) -> list[Observation]:
-    """What lists would have after `observations`."""
+def _existing_objects(observations: list[Observation]) -> list[Observation]:
+    """Return what lists would contain after `observations`."""
     last = {(each.api_group, each.kind, best_effort_key(each.object)): each for each in observations}
     return [last[name] for name in sorted(last) if last[name].change != "DELETED"]
 
@@ -64,7 +64,7 @@ def _pods(*keys: str) -> list[Observation]:
 
 
 @EACH_RECORDING
-def test_a_new_observer_after_each_observation_tells_the_same(
+def test_observer_restored_from_journal_emits_the_same_events(
     path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(journal, "COMPACTION_SLACK", 0)
@@ -100,23 +100,25 @@ def test_restarts_change_no_byte_of_the_log(
 
 
 @EACH_RECORDING
-def test_a_list_of_what_is_known_tells_nothing(path: Path) -> None:
+def test_relist_of_unchanged_objects_emits_no_events(path: Path) -> None:
     observer, observations = Observer(), _recording(path)
     for count, each in enumerate(observations, 1):
         list(observer.observe(each, NOW))
         if count % 16 == 0 or count == len(observations):
-            assert [new for old in _there(observations[:count]) for new in observer.observe(old, NOW)] == []
+            assert [
+                new for old in _existing_objects(observations[:count]) for new in observer.observe(old, NOW)
+            ] == []
 
 
 @EACH_RECORDING
 @given(data=st.data())
 @settings(max_examples=rounds(2, ci=100))
-def test_nothing_is_remembered_of_objects_that_are_gone(path: Path, data: st.DataObject) -> None:
+def test_journal_is_empty_after_all_objects_are_deleted(path: Path, data: st.DataObject) -> None:
     """Events can name objects that never come. They are limited by their number."""
     observations = [each for each in _recording(path) if each.kind != "Event"]
     memory = Journal()
     observer = Observer(memory)
-    there = data.draw(st.permutations(_there(observations)))
+    there = data.draw(st.permutations(_existing_objects(observations)))
     for each in observations:
         list(observer.observe(each, NOW))
     for each in there:
@@ -126,7 +128,7 @@ def test_nothing_is_remembered_of_objects_that_are_gone(path: Path, data: st.Dat
 
 
 @EACH_RECORDING
-def test_empty_lists_delete_everything(path: Path, sqlite_store: Store) -> None:
+def test_empty_relists_delete_all_recorded_pods_groups_and_nodes(path: Path, sqlite_store: Store) -> None:
     log, observations = EventLog(sqlite_store, "c"), _recording(path)
     writer_of(log).write(observations, {})
     writer = writer_of(log)
@@ -137,18 +139,18 @@ def test_empty_lists_delete_everything(path: Path, sqlite_store: Store) -> None:
     assert [*state.pods, *state.groups, *state.composites, *state.node_records] == []
 
 
-def test_a_list_deletes_only_what_it_lacks_in_its_namespace(log: EventLog) -> None:
+def test_namespaced_relist_deletes_only_missing_pods_of_that_namespace(log: EventLog) -> None:
     writer_of(log).write(_pods("a/stays", "a/goes", "a/bad", "ab/other"), {})
     writer = writer_of(log)
     writer.begin_list("", "Pod", "a")
     writer.write(_pods("a/goes"), {})
     writer.begin_list("", "Pod", "a")
-    assert told(writer.write([*_pods("a/stays"), UNREADABLE], {})) == ["NotUnderstood a/bad"]
-    assert told(writer.end_list("", "Pod", "a", {})) == ["PodDeleted a/goes"]
-    assert told(writer.write([replace(UNREADABLE, change="DELETED")], {})) == ["PodDeleted a/bad"]
+    assert event_keys(writer.write([*_pods("a/stays"), UNREADABLE], {})) == ["NotUnderstood a/bad"]
+    assert event_keys(writer.end_list("", "Pod", "a", {})) == ["PodDeleted a/goes"]
+    assert event_keys(writer.write([replace(UNREADABLE, change="DELETED")], {})) == ["PodDeleted a/bad"]
 
 
-def test_a_list_of_one_system_leaves_the_gangs_of_others(log: EventLog) -> None:
+def test_empty_relist_of_one_gang_api_does_not_delete_gangs_of_others(log: EventLog) -> None:
     writer = writer_of(log)
     implied = listed_pod(
         "a/p",
@@ -166,7 +168,7 @@ def test_a_list_of_one_system_leaves_the_gangs_of_others(log: EventLog) -> None:
         assert writer.end_list(group, kind, None, {}) == []
 
 
-def test_versions_and_their_time_are_kept_without_events(log: EventLog) -> None:
+def test_resource_versions_and_write_time_persist_without_any_event(log: EventLog) -> None:
     cluster = cluster_of(log)
     writer = RecordWriter(cluster, "uid-a")
     writer.write([], {"pods": "1", "nodes": "2"})
@@ -177,7 +179,7 @@ def test_versions_and_their_time_are_kept_without_events(log: EventLog) -> None:
     assert (writer.written_at, later.written_at, later.versions()) == (None, NOW + 5, {"pods": "1"})
 
 
-def test_a_failed_commit_keeps_nothing_and_can_be_repeated(
+def test_failed_commit_is_rolled_back_and_can_be_retried(
     log: EventLog, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     add = RecorderPages.add
@@ -200,7 +202,7 @@ def test_a_failed_commit_keeps_nothing_and_can_be_repeated(
             with pytest.raises(StoreFull):
                 call()
         assert (log.head(), writer.versions()) == before
-        assert told(call()) == [expected]
+        assert event_keys(call()) == [expected]
 
 
 @pytest.mark.parametrize(
@@ -214,7 +216,7 @@ def test_a_failed_commit_keeps_nothing_and_can_be_repeated(
         pytest.param(listed_pod("a/bad", labels={"defect": ""}), id="a defect of the fold"),
     ],
 )
-def test_a_bad_object_costs_only_itself_and_is_told_once(
+def test_malformed_object_is_logged_once_and_rest_of_batch_is_recorded(
     log: EventLog, bad: dict[str, Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     reduce = reducer.REDUCERS[PodAdded]
@@ -226,13 +228,13 @@ def test_a_bad_object_costs_only_itself_and_is_told_once(
 
     monkeypatch.setitem(reducer.REDUCERS, PodAdded, with_defect)
     batch = [*_pods("a/p", "a/p"), seen(bad), *_pods("a/q")]
-    events = told(writer_of(log).write(batch, {}))
+    events = event_keys(writer_of(log).write(batch, {}))
     assert [each.split()[0] for each in events] == ["PodAdded", "NotUnderstood", "PodAdded"]
     assert writer_of(log).write(batch, {}) == []
-    assert told(writer_of(log).write(_pods("a/bad"), {})) == ["PodAdded a/bad"]
+    assert event_keys(writer_of(log).write(_pods("a/bad"), {})) == ["PodAdded a/bad"]
 
 
-def test_state_and_pages_do_not_grow_with_the_jobs_of_the_past(
+def test_state_and_journal_pages_do_not_grow_with_deleted_jobs(
     log: EventLog, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(journal, "COMPACTION_SLACK", 20)
@@ -250,7 +252,7 @@ def test_state_and_pages_do_not_grow_with_the_jobs_of_the_past(
     assert len(encode_state(cluster.state)) == empty
 
 
-def test_older_logs_kept_what_scheduling_reads(log: EventLog) -> None:
+def test_version_1_log_header_is_read_with_keep_scheduling_default(log: EventLog) -> None:
     writer_of(log)
     (first,) = log.read()
     old = first.line.replace(b'"version":4', b'"version":1').replace(b'"minorFrom":"none",', b"")
@@ -259,23 +261,23 @@ def test_older_logs_kept_what_scheduling_reads(log: EventLog) -> None:
     assert (observed.cluster, observed.keep, observed.version.rules_minor) == ("uid-a", "scheduling", 37)
 
 
-def test_another_cluster_or_keep_is_refused_and_disturbs_no_recorder(log: EventLog) -> None:
+def test_writer_with_other_cluster_or_keep_flag_is_refused_without_takeover(log: EventLog) -> None:
     writer = writer_of(log)
     with pytest.raises(Forbidden, match=r"another cluster .* uid-a there, uid-b here"):
         writer_of(log, "uid-b")
     with pytest.raises(Forbidden, match="recorded with --keep scheduling, not --keep all"):
         writer_of(log, keep="all")
-    assert told(writer.write(_pods("a/p"), {})) == ["PodAdded a/p"]
+    assert event_keys(writer.write(_pods("a/p"), {})) == ["PodAdded a/p"]
 
 
-def test_a_simulated_log_is_refused(log: EventLog) -> None:
+def test_recording_into_a_simulated_log_is_refused(log: EventLog) -> None:
     cluster_of(log).apply([NODE])
     with pytest.raises(Forbidden, match="is a simulated one"):
         writer_of(log)
 
 
 @pytest.mark.parametrize("late", [["a/p"], ["a/q"], []], ids=["the same", "another", "only versions"])
-def test_a_recorder_writes_nothing_once_the_next_has_begun(log: EventLog, late: list[str]) -> None:
+def test_old_recorder_cannot_write_after_a_new_one_takes_over(log: EventLog, late: list[str]) -> None:
     old = writer_of(log)
     old.versions()
     new = writer_of(log)
@@ -286,7 +288,7 @@ def test_a_recorder_writes_nothing_once_the_next_has_begun(log: EventLog, late: 
     assert (log.head().position, writer_of(log).versions()) == (2, {"pods": "2"})
 
 
-def test_of_clusters_that_begin_at_once_one_gets_the_log(log: EventLog) -> None:
+def test_only_one_of_concurrent_writers_of_different_clusters_gets_the_log(log: EventLog) -> None:
     with ThreadPoolExecutor() as pool:
         begun = [pool.submit(writer_of, log, identity) for identity in "abcd"]
     assert sorted(type(each.exception()).__name__ for each in begun) == [*["Forbidden"] * 3, "NoneType"]
@@ -303,7 +305,7 @@ def test_of_clusters_that_begin_at_once_one_gets_the_log(log: EventLog) -> None:
         ("all", "Succeeded", "Succeeded", True),
     ],
 )
-def test_the_manifest_of_a_pod_is_followed_until_it_has_ended(
+def test_label_changes_of_finished_pod_are_recorded_only_with_keep_all(
     keep: Keep, before: str, after: str, is_told: bool
 ) -> None:
     observer = Observer(keep=keep)
@@ -314,7 +316,7 @@ def test_the_manifest_of_a_pod_is_followed_until_it_has_ended(
     assert list(observer.observe(seen(second, "DELETED"), NOW))
 
 
-def test_a_journal_of_an_earlier_version_still_knows_its_pod() -> None:
+def test_journal_in_older_format_still_deduplicates_an_unchanged_pod() -> None:
     page = b'{"known":[[["Pod","a/p"],["uid-p","pVSZVYxJKIg=",[],"a/g","n",0,"Pending",null]]]}'
     pod = listed_pod("a/p", {"nodeName": "n", "schedulingGroup": {"podGroupName": "g"}})
     assert list(Observer(Journal([page])).observe(seen(pod), NOW)) == []

@@ -47,8 +47,8 @@ from support.api_servers.scripted_api_server import write_kubeconfig
 from support.objects.build import group, node, pod
 from support.objects.claim_users import disk_user, gpu_user
 from support.running.advising import refused
-from support.stores.going_back import backed_up
-from support.stores.growing import wait_for
+from support.stores.restoring import backed_up
+from support.stores.waiting import wait_for
 
 
 class Recording:
@@ -116,7 +116,7 @@ def recording(sqlite_store: Store, tmp_path: Path) -> Iterator[Recording]:
         yield Recording(server, sqlite_store, tmp_path)
 
 
-def test_a_restart_lists_nothing_and_tells_nothing_again(recording: Recording) -> None:
+def test_restarted_recorder_resumes_without_relist_or_duplicate_events(recording: Recording) -> None:
     with recording.running():
         pass
     recording.server.put(POD, pod("b"))
@@ -131,7 +131,7 @@ def test_a_restart_lists_nothing_and_tells_nothing_again(recording: Recording) -
     assert asked - {plural for _, plural in RESOURCES} == {"api", "apis", "version"}
 
 
-def test_a_recorder_with_other_rules_lists_again_once(
+def test_recorder_relists_once_when_the_observer_revision_changes(
     recording: Recording, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     lists = []
@@ -174,7 +174,7 @@ def test_why_and_history_name_a_gap_in_which_changes_were_lost(recording: Record
     assert recorder.progress.figures().kinds["pods"].expired == 1
 
 
-def test_a_restored_cluster_is_listed_again(recording: Recording) -> None:
+def test_recorder_relists_after_cluster_is_restored_from_backup(recording: Recording) -> None:
     server = recording.server
     server.put(POD, pod("b"))
     with recording.running():
@@ -185,7 +185,7 @@ def test_a_restored_cluster_is_listed_again(recording: Recording) -> None:
         recording.until(lambda: any(gap.lost for gap in recording.gaps("restored")))
 
 
-def test_a_kind_comes_and_goes(recording: Recording) -> None:
+def test_recorder_follows_an_api_kind_being_installed_and_removed(recording: Recording) -> None:
     recording.server.kinds.remove(POD_GROUP)
     with recording.running():
         recording.server.put(POD_GROUP, group("g", 2))
@@ -199,7 +199,7 @@ def test_a_kind_comes_and_goes(recording: Recording) -> None:
     ]
 
 
-def test_a_forbidden_kind_is_named_and_asked_for_again(
+def test_forbidden_kind_logs_missing_rbac_rule_and_is_retried(
     recording: Recording, caplog: pytest.LogCaptureFixture
 ) -> None:
     recording.server.forbidden.add(NODE)
@@ -217,14 +217,14 @@ def test_a_forbidden_kind_is_named_and_asked_for_again(
     ]
 
 
-def test_no_record_is_begun_without_pods(recording: Recording) -> None:
+def test_recorder_refuses_to_start_if_pods_are_forbidden(recording: Recording) -> None:
     recording.server.forbidden.add(POD)
     with pytest.raises(RequestRefused, match=r"`pods`.*-n NAME"), recording.running():
         pass
     assert recording.types() == []
 
 
-def test_namespaces_can_be_added_but_not_left_out(recording: Recording) -> None:
+def test_restart_may_add_recorded_namespaces_but_not_drop_them(recording: Recording) -> None:
     recording.server.forbidden.add(NAMESPACE)
     for name in "bc":
         recording.server.put(POD, pod(name, namespace=f"team-{name}"))
@@ -237,7 +237,7 @@ def test_namespaces_can_be_added_but_not_left_out(recording: Recording) -> None:
 
 
 @pytest.mark.parametrize("committed", [False, True], ids=["refused", "committed, but the answer is lost"])
-def test_the_recorder_waits_for_the_store(
+def test_recorder_retries_failed_store_write_without_loss_or_duplicates(
     recording: Recording, monkeypatch: pytest.MonkeyPatch, committed: bool
 ) -> None:
     append = recording.cluster.append_observed
@@ -264,7 +264,7 @@ def test_the_recorder_waits_for_the_store(
     assert recording.types()[5:] == ["PodAdded", "PodDeleted", "PodAdded"]
 
 
-def test_the_sleep_of_a_laptop_is_a_gap(recording: Recording) -> None:
+def test_suspend_of_the_machine_is_recorded_as_a_paused_gap(recording: Recording) -> None:
     with recording.running():
         woke = recording.skip(3600)
         recording.until(lambda: recording.gaps("paused"))
@@ -272,7 +272,7 @@ def test_the_sleep_of_a_laptop_is_a_gap(recording: Recording) -> None:
     assert recording.gaps("paused")[-1].since <= woke - 3599 * SECOND
 
 
-def test_an_unreadable_object_stops_nothing(recording: Recording) -> None:
+def test_unparsable_object_is_counted_and_recording_continues(recording: Recording) -> None:
     with recording.running() as recorder:
         recording.server.put(POD, pod("odd", cpu="1e3Ki"))
         recording.server.put(POD, pod("b"))
@@ -281,7 +281,7 @@ def test_an_unreadable_object_stops_nothing(recording: Recording) -> None:
     assert recorder.progress.figures().not_understood == 1
 
 
-def test_why_says_when_the_recorder_has_stopped_committing(recording: Recording) -> None:
+def test_why_warns_when_nothing_has_been_recorded_for_long(recording: Recording) -> None:
     with recording.running():
         later = recording.cluster.clock.now() + 3600 * SECOND
         said = why(recording.cluster, POD, "default/a", now=later).not_watched or ("",)
@@ -290,7 +290,9 @@ def test_why_says_when_the_recorder_has_stopped_committing(recording: Recording)
 
 
 @pytest.mark.parametrize(("namespaces", "agreement"), [((), "differs"), (("default",), "notJudged")])
-def test_refusals_get_advice(recording: Recording, namespaces: tuple[str, ...], agreement: str) -> None:
+def test_recorder_logs_advice_for_each_unschedulable_pod(
+    recording: Recording, namespaces: tuple[str, ...], agreement: str
+) -> None:
     recording.server.put(POD, refused(pod("listed", cpu="99")))
     with recording.running(*namespaces) as recorder:
         recording.server.put(POD, refused(pod("watched")))
@@ -310,7 +312,9 @@ def test_whatif_warns_of_unread_namespaces(recording: Recording, namespaces: tup
     assert ("No Pods of other namespaces were read" in text) is bool(namespaces)
 
 
-def test_a_list_has_one_snapshot_at_its_end(recording: Recording, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_paged_list_saves_a_snapshot_only_at_its_end(
+    recording: Recording, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("ganger.worker.folded_log.SNAPSHOT_EVERY", 1)
     monkeypatch.setattr("ganger.record.reflector.PAGE_SIZE", 1)
     monkeypatch.setattr("ganger.record.sorter.MAX_BUFFER_BYTES", 1)
@@ -327,7 +331,7 @@ def test_a_list_has_one_snapshot_at_its_end(recording: Recording, monkeypatch: p
 @pytest.mark.sampled(every=6)
 @pytest.mark.parametrize("how", ["list", "record", "record of a namespace"])
 @pytest.mark.parametrize("allowed", [True, False])
-def test_a_claim_does_not_exist_if_its_kind_was_listed_without_it(
+def test_why_reports_missing_claim_only_if_claims_could_be_listed(
     recording: Recording, tmp_path: Path, how: str, allowed: bool
 ) -> None:
     cluster, server = recording.cluster, recording.server
@@ -348,7 +352,7 @@ def test_a_claim_does_not_exist_if_its_kind_was_listed_without_it(
     assert copy_state(cluster.state).listed == cluster.state.listed
 
 
-def test_a_kind_is_listed_in_the_commit_of_its_first_version(
+def test_kind_is_marked_listed_in_same_commit_as_its_first_resource_version(
     recording: Recording, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     write = RecordWriter.write
@@ -369,7 +373,9 @@ def test_a_kind_is_listed_in_the_commit_of_its_first_version(
 
 
 @pytest.mark.parametrize("exists", [False, True], ids=["invented", "unreadable"])
-def test_a_node_which_the_list_lacks_does_not_exist(recording: Recording, exists: bool) -> None:
+def test_why_cannot_tell_for_unparsable_node_but_ignores_nonexistent_node(
+    recording: Recording, exists: bool
+) -> None:
     if exists:
         recording.server.put(NODE, node("odd", cpu="many"))
     recording.server.put(POD, pod("stray", node="odd"))
@@ -380,7 +386,7 @@ def test_a_node_which_the_list_lacks_does_not_exist(recording: Recording, exists
     assert why(recording.cluster, POD, "default/large").finding.startswith("cannot tell") is exists
 
 
-def test_with_an_earlier_role_there_is_one_line_and_no_gap(
+def test_role_without_quota_permissions_gives_one_warning_and_no_gap(
     recording: Recording, caplog: pytest.LogCaptureFixture
 ) -> None:
     new = [RESOURCE_QUOTA.kind, LIMIT_RANGE.kind]
@@ -401,7 +407,9 @@ def test_with_an_earlier_role_there_is_one_line_and_no_gap(
     assert recording.gaps("forbidden") == []
 
 
-def test_after_the_store_went_back_there_is_a_gap_and_a_list(recording: Recording, sqlite_path: Path) -> None:
+def test_recorder_logs_a_gap_and_relists_after_store_is_rolled_back(
+    recording: Recording, sqlite_path: Path
+) -> None:
     cluster, server = recording.cluster, recording.server
     with recording.lasting() as recorder:
         recording.until(recorder.has_listed)

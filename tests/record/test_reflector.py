@@ -17,7 +17,7 @@ from ganger.sources.api_server.opening import find_access
 from support.api_servers.scripted_api_server import (
     Reply,
     ScriptedApiServer,
-    made,
+    http_reply,
     recorded,
     recorded_body,
     write_kubeconfig,
@@ -25,11 +25,11 @@ from support.api_servers.scripted_api_server import (
 
 PODS = "/api/v1/pods"
 PAGES = ("list/pages-1", "list/pages-2", "list/pages-3")
-AT_999 = made({"metadata": {"resourceVersion": "999"}})
+AT_999 = http_reply({"metadata": {"resourceVersion": "999"}})
 
 
 def kube_system(uid: str) -> Reply:
-    return made({"items": [{"metadata": {"uid": uid}}]})
+    return http_reply({"items": [{"metadata": {"uid": uid}}]})
 
 
 def lines_of(name: str) -> list[bytes]:
@@ -41,7 +41,7 @@ def version_in(line: bytes) -> str:
     return str(json.loads(line)["object"]["metadata"]["resourceVersion"])
 
 
-class Following:
+class ReflectorHarness:
     """A reflector for Pods, and what it has passed on."""
 
     def __init__(
@@ -87,13 +87,13 @@ class Following:
 
 
 @pytest.fixture
-def following(server: ScriptedApiServer, tmp_path: Path) -> Iterator[Following]:
-    with closing(Following(server, tmp_path)) as following:
+def following(server: ScriptedApiServer, tmp_path: Path) -> Iterator[ReflectorHarness]:
+    with closing(ReflectorHarness(server, tmp_path)) as following:
         yield following
 
 
 @pytest.mark.parametrize("name", ["watch/watch-list", "watch/watch-list-empty"])
-def test_a_watch_list_ends_at_its_bookmark(following: Following, name: str) -> None:
+def test_a_watch_list_ends_at_its_bookmark(following: ReflectorHarness, name: str) -> None:
     end = next(number for number, line in enumerate(lines_of(name)) if b"initial-events-end" in line)
 
     following.step(name)
@@ -113,32 +113,32 @@ def test_a_watch_list_ends_at_its_bookmark(following: Following, name: str) -> N
         pytest.param([7], 1, False, id="an end that may have cut changes off"),
     ],
 )
-def test_a_watch_has_caught_up_only_with_proof(
+def test_watch_counts_as_caught_up_only_after_newest_version_or_silence(
     server: ScriptedApiServer, tmp_path: Path, versions: list[int], tick_us: int, expected: bool
 ) -> None:
     added = lines_of("watch/watch-list")[0]
     lines = [added.replace(f'"{version_in(added)}"'.encode(), b'"%d"' % each) + b"\n" for each in versions]
-    with closing(Following(server, tmp_path, catches_up=True, tick_us=tick_us)) as following:
-        following.step(AT_999, made(b"".join(lines)), version="5")
+    with closing(ReflectorHarness(server, tmp_path, catches_up=True, tick_us=tick_us)) as following:
+        following.step(AT_999, http_reply(b"".join(lines)), version="5")
 
     told = [each for each in following.arrivals if isinstance(each, Changed | WatchBegan)]
     assert following.versions() == list(map(str, versions))
     assert (isinstance(told[-1], WatchBegan) and told[-1].has_caught_up) == expected
 
 
-def test_a_kind_that_cannot_catch_up_is_listed_and_still_awaited(
+def test_failed_catch_up_watch_forces_a_relist_and_reports_no_problem(
     server: ScriptedApiServer, tmp_path: Path
 ) -> None:
-    with closing(Following(server, tmp_path, catches_up=True)) as following:
-        following.step(AT_999, made({}, "500 Internal Server Error"), version="5")
+    with closing(ReflectorHarness(server, tmp_path, catches_up=True)) as following:
+        following.step(AT_999, http_reply({}, "500 Internal Server Error"), version="5")
 
     assert (following.reflector.version, following.broke().problem) == ("", "")
 
 
-def test_a_large_watch_list_is_passed_on_in_parts(following: Following) -> None:
+def test_large_watch_list_is_delivered_in_page_sized_parts(following: ReflectorHarness) -> None:
     added = lines_of("watch/watch-list")[0] + b"\n"
 
-    following.step(made(added * (PAGE_SIZE + 1) + recorded_body("watch/watch-list-empty")))
+    following.step(http_reply(added * (PAGE_SIZE + 1) + recorded_body("watch/watch-list-empty")))
 
     assert following.parts() == [PAGE_SIZE, 1]
 
@@ -147,7 +147,9 @@ def test_a_large_watch_list_is_passed_on_in_parts(following: Following) -> None:
     "name",
     ["watch-list-gate-off-422", "watch-list-misused-422", "watch-list-version-too-large", "no-version"],
 )
-def test_pages_are_read_where_watch_list_does_not_work(following: Following, name: str) -> None:
+def test_reflector_falls_back_to_paged_list_if_watch_list_fails(
+    following: ReflectorHarness, name: str
+) -> None:
     following.step(f"watch/{name}", *PAGES)
 
     assert following.parts() == [2, 2, 1]
@@ -155,7 +157,9 @@ def test_pages_are_read_where_watch_list_does_not_work(following: Following, nam
 
 
 @pytest.mark.parametrize("name", ["list/pages-expired-410", "list/cut", "refused/etcd-silent-list"])
-def test_half_a_list_does_not_end_and_is_begun_again(following: Following, name: str) -> None:
+def test_interrupted_paged_list_is_restarted_from_the_first_page(
+    following: ReflectorHarness, name: str
+) -> None:
     following.step("watch/watch-list-gate-off-422", PAGES[0], name)
     following.step(*PAGES)
 
@@ -168,7 +172,9 @@ def test_half_a_list_does_not_end_and_is_begun_again(following: Following, name:
     "name",
     ["bookmarks-each-minute", "cut-in-a-line", "server-killed", "server-shuts-down", "version-1-replayed"],
 )
-def test_the_next_watch_begins_after_the_last_whole_line(following: Following, name: str) -> None:
+def test_broken_watch_resumes_from_version_of_last_complete_event(
+    following: ReflectorHarness, name: str
+) -> None:
     sent = list(dict.fromkeys(map(version_in, lines_of(f"watch/{name}"))))
 
     following.step(AT_999, f"watch/{name}", version="1")
@@ -178,7 +184,7 @@ def test_the_next_watch_begins_after_the_last_whole_line(following: Following, n
     assert following.broke().cause == "unreachable"
 
 
-def test_a_server_that_is_behind_cannot_undo_changes(following: Following) -> None:
+def test_watch_events_older_than_the_known_version_are_dropped(following: ReflectorHarness) -> None:
     sent = list(dict.fromkeys(map(version_in, lines_of("watch/version-1-replayed"))))
 
     following.step(AT_999, "watch/version-1-replayed", version=sent[1])
@@ -194,40 +200,44 @@ def test_a_server_that_is_behind_cannot_undo_changes(following: Following) -> No
         ("refused/one-kind-403-watch", "forbidden", "7"),
         ("refused/unauthorized-401", "unauthorized", "7"),
         ("refused/kind-not-created-404", "unreachable", "7"),
-        pytest.param(made(b"<html>\n"), "unreachable", "", id="not JSON"),
+        pytest.param(http_reply(b"<html>\n"), "unreachable", "", id="not JSON"),
     ],
 )
-def test_a_refused_watch(following: Following, reply: Reply | str, cause: str, version: str) -> None:
+def test_watch_error_is_mapped_to_gap_cause_and_resume_version(
+    following: ReflectorHarness, reply: Reply | str, cause: str, version: str
+) -> None:
     following.step(AT_999, reply, version="7")
 
     assert (following.broke().cause, following.reflector.version) == (cause, version)
 
 
 @pytest.mark.parametrize("name", ["just-started-403", "too-many-requests-429-watch", "kind-just-created-429"])
-def test_a_refusal_for_a_moment_is_waited_for(following: Following, name: str) -> None:
+def test_transient_403_or_429_is_retried_after_one_pause(following: ReflectorHarness, name: str) -> None:
     following.step(f"refused/{name}", "watch/watch-list")
 
     assert len(following.pauses) == 1
     assert isinstance(following.arrivals[-1], ListEnded)
 
 
-def test_a_silent_watch_is_a_gap_since_its_last_sign(server: ScriptedApiServer, tmp_path: Path) -> None:
+def test_silent_watch_is_reported_as_broken_since_its_last_activity(
+    server: ScriptedApiServer, tmp_path: Path
+) -> None:
     only_head = Reply(recorded("watch/version-too-large").content.removesuffix(b"0\r\n\r\n"))
-    with closing(Following(server, tmp_path, patience_s=1)) as following:
+    with closing(ReflectorHarness(server, tmp_path, patience_s=1)) as following:
         following.step(AT_999, only_head, version="7")
 
     assert isinstance(began := following.arrivals[0], WatchBegan)
     assert (following.broke().cause, following.broke().since) == ("silent", began.at)
 
 
-def test_a_watch_without_bookmarks_has_its_version_compared(following: Following) -> None:
+def test_server_version_below_the_known_one_is_detected_as_restore(following: ReflectorHarness) -> None:
     following.step(AT_999, "watch/version-too-large", version="999")
-    following.step(made({"metadata": {"resourceVersion": "998"}}))
+    following.step(http_reply({"metadata": {"resourceVersion": "998"}}))
 
     assert (following.broke().cause, following.reflector.version) == ("restored", "")
 
 
-def test_nothing_is_read_of_another_cluster_or_of_one_that_may_be(following: Following) -> None:
+def test_pods_are_not_read_if_cluster_uid_differs_or_cannot_be_checked(following: ReflectorHarness) -> None:
     following.server.answer("/api/v1/namespaces", "refused/one-kind-403", kube_system("theirs"))
 
     following.step("watch/watch-list")
@@ -238,7 +248,9 @@ def test_nothing_is_read_of_another_cluster_or_of_one_that_may_be(following: Fol
 
 
 @pytest.mark.parametrize("name", ["refused/one-kind-403-watch", "watch/server-shuts-down"])
-def test_pauses_grow_until_a_watch_works(following: Following, name: str) -> None:
+def test_reconnect_backoff_grows_and_resets_after_a_successful_watch(
+    following: ReflectorHarness, name: str
+) -> None:
     pauses = [following.step(AT_999, name, version="1") for _ in range(14)]
 
     assert pauses[0] < 0.1
@@ -246,7 +258,7 @@ def test_pauses_grow_until_a_watch_works(following: Following, name: str) -> Non
     assert following.step(AT_999, "watch/version-1-replayed") == 0
 
 
-def test_a_removed_kind_is_not_an_unreachable_server(following: Following) -> None:
+def test_404_for_a_kind_is_reported_as_not_served(following: ReflectorHarness) -> None:
     following.reflector.collection = groups = Collection(POD_GROUP)
     following.server.answer(groups.path, "refused/kind-not-created-404")
     following.reflector.step()

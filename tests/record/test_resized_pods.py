@@ -38,7 +38,9 @@ def _resized(where: str, desired: int, allocated: int, actual: int, reason: str 
 
 @pytest.mark.parametrize("keep", ["scheduling", "all"])
 @pytest.mark.parametrize("where", ["container", "initContainer", "pod"])
-def test_each_step_of_a_resize(sqlite_store: Store, keep: Keep, where: str) -> None:
+def test_node_usage_follows_each_step_of_an_in_place_pod_resize(
+    sqlite_store: Store, keep: Keep, where: str
+) -> None:
     cluster = Cluster.open(sqlite_store, "default", clock=VirtualClock(VIRTUAL_START_US))
     writer = RecordWriter(cluster, "uid", keep)
     writer.write([Observation("ADDED", "", "Node", node("n1"))], {})
@@ -56,7 +58,7 @@ def test_each_step_of_a_resize(sqlite_store: Store, keep: Keep, where: str) -> N
         assert writer.write([seen], {}) == [], step
 
 
-def test_a_dump_counts_a_resize_too(tmp_path: Path) -> None:
+def test_shrinking_pod_in_a_dump_counts_with_its_allocated_resources(tmp_path: Path) -> None:
     shrinks = decode_whole(_resized("container", 1, 3, 3).object)
     with observed(tmp_path, added(node("n1"), shrinks), listed=True) as cluster:
         assert cluster.state.nodes.used("n1")["cpu"] == 13

@@ -1,4 +1,4 @@
-"""Changes leave the sorter in the order of their versions, soon, and it holds only so much."""
+"""The sorter releases changes in the order of their versions, soon, and its buffer is bounded."""
 
 import json
 from threading import Thread
@@ -22,57 +22,63 @@ def changed(scope: Scope, version: object) -> Changed:
     return Changed(scope, str(version), None)
 
 
-def after(sorter: Sorter, *arrivals: Arrival) -> list[Arrival]:
+def put_and_take(sorter: Sorter, *arrivals: Arrival) -> list[Arrival]:
     for arrival in arrivals:
         sorter.put(arrival)
     return sorter.take(0)[0]
 
 
-def test_a_change_waits_until_each_kind_has_reached_it() -> None:
+def test_change_is_released_only_once_every_watch_has_reached_its_version() -> None:
     sorter = Sorter(lambda: 0)
-    after(sorter, WatchBegan(NODES, 0))
+    put_and_take(sorter, WatchBegan(NODES, 0))
 
-    assert after(sorter, changed(PODS, 10)) == []
-    assert after(sorter, changed(NODES, 9), changed(NODES, 11)) == [changed(NODES, 9), changed(PODS, 10)]
+    assert put_and_take(sorter, changed(PODS, 10)) == []
+    assert put_and_take(sorter, changed(NODES, 9), changed(NODES, 11)) == [
+        changed(NODES, 9),
+        changed(PODS, 10),
+    ]
 
 
-def test_a_quiet_kind_holds_others_back_for_250_ms_at_most() -> None:
+def test_idle_watch_delays_changes_of_other_kinds_by_at_most_250_ms() -> None:
     times = [0.0]
     sorter = Sorter(lambda: times[-1])
-    after(sorter, WatchBegan(Scope("namespaces", "Namespace"), 0), changed(PODS, 10))
+    put_and_take(sorter, WatchBegan(Scope("namespaces", "Namespace"), 0), changed(PODS, 10))
 
     times.append(0.25 - TICK_S)
 
-    assert after(sorter, changed(NODES, 9), changed(NODES, 11)) == [changed(NODES, 9), changed(PODS, 10)]
+    assert put_and_take(sorter, changed(NODES, 9), changed(NODES, 11)) == [
+        changed(NODES, 9),
+        changed(PODS, 10),
+    ]
 
 
-def of_pod(version, change="ADDED", metadata=None, status=None, **fields) -> Changed:
+def pod_change(version, change="ADDED", metadata=None, status=None, **fields) -> Changed:
     made = pod("p", **fields) | {"status": status or {}}
     made["metadata"] |= {"resourceVersion": str(version), **(metadata or {})}
     line = json.dumps({"type": change, "object": made}, separators=(",", ":"))
     return Changed(PODS, *parse_pod_watch_line(f"{line}\n".encode()))
 
 
-def of_other(scope: Scope, version, **metadata) -> Changed:
+def other_change(scope: Scope, version, **metadata) -> Changed:
     seen = Observation("MODIFIED", scope.api_group, scope.kind, {"metadata": {"name": "x", **metadata}})
     return Changed(scope, str(version), seen)
 
 
-def below(kind: str, api_version: str) -> dict:
+def owned_by(kind: str, api_version: str) -> dict:
     return {"ownerReferences": [{"apiVersion": api_version, "kind": kind, "name": "x", "controller": True}]}
 
 
-def after_the_short_hold(*arrivals: Arrival, hurries_pods: bool = True) -> list[int]:
+def released_early(*arrivals: Arrival, hurries_pods: bool = True) -> list[int]:
     """The versions of the changes that a sorter releases while Nodes and Jobs are quiet."""
     times = [0.0]
     sorter = Sorter(lambda: times[-1], hurries_pods=hurries_pods)
-    before = after(sorter, WatchBegan(NODES, 0), WatchBegan(JOBS, 0), *arrivals)
+    before = put_and_take(sorter, WatchBegan(NODES, 0), WatchBegan(JOBS, 0), *arrivals)
     assert not any(isinstance(each, Changed) for each in before)
     times.append(EARLY_POD_DELAY_S)
-    return [int(each.version) for each in after(sorter) if isinstance(each, Changed)]
+    return [int(each.version) for each in put_and_take(sorter) if isinstance(each, Changed)]
 
 
-OF_JOB = below("Job", "batch/v1")
+OF_JOB = owned_by("Job", "batch/v1")
 
 
 @pytest.mark.parametrize(
@@ -85,41 +91,47 @@ OF_JOB = below("Job", "batch/v1")
         pytest.param({"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "c"}}]}, id="volume"),
         pytest.param({"resourceClaims": [{"name": "d", "resourceClaimName": "c"}]}, id="device"),
         pytest.param({"affinity": {"podAntiAffinity": {}}}, id="labels of Namespaces"),
-        pytest.param({"metadata": below("StatefulSet", "apps/v1")}, id="StatefulSet"),
-        pytest.param({"metadata": below("Job", "batch.volcano.sh/v1alpha1")}, id="Job of Volcano"),
+        pytest.param({"metadata": owned_by("StatefulSet", "apps/v1")}, id="StatefulSet"),
+        pytest.param({"metadata": owned_by("Job", "batch.volcano.sh/v1alpha1")}, id="Job of Volcano"),
     ],
 )
-def test_a_new_pod_that_names_another_object_is_held(fields) -> None:
-    assert after_the_short_hold(of_pod(10, **fields), of_other(JOBS, 11)) == []
+def test_new_pod_that_references_another_object_is_not_released_early(fields) -> None:
+    assert released_early(pod_change(10, **fields), other_change(JOBS, 11)) == []
 
 
 @pytest.mark.parametrize(
     ("arrivals", "released"),
     [
-        pytest.param([of_pod(10)], [10], id="single Pod"),
-        pytest.param([of_pod(10, labels=gang_labels("g", 2))], [10], id="gang of labels"),
-        pytest.param([of_pod(10), of_other(EVENTS, 9), of_other(EVENTS, 11)], [9, 10], id="Events"),
-        pytest.param([of_pod(9, "MODIFIED", node="n"), of_pod(10)], [9, 10], id="after a binding"),
-        pytest.param([of_pod(10), of_other(NODES, 9)], [], id="after a change of a Node"),
-        pytest.param([of_pod(9, "DELETED", node="n"), of_pod(10)], [], id="after a deletion"),
+        pytest.param([pod_change(10)], [10], id="single Pod"),
+        pytest.param([pod_change(10, labels=gang_labels("g", 2))], [10], id="gang of labels"),
         pytest.param(
-            [of_pod(9, "MODIFIED", status={"phase": "Failed"}, node="n"), of_pod(10)], [], id="after an end"
+            [pod_change(10), other_change(EVENTS, 9), other_change(EVENTS, 11)], [9, 10], id="Events"
         ),
-        pytest.param([of_pod(9, "MODIFIED"), of_pod(10)], [], id="after the removal of a gate"),
-        pytest.param([of_pod(8), of_pod(9, group="g"), of_pod(10)], [8], id="after a held Pod"),
-        pytest.param([of_other(JOBS, 9), of_pod(10, metadata=OF_JOB)], [], id="Jobs may be behind"),
+        pytest.param([pod_change(9, "MODIFIED", node="n"), pod_change(10)], [9, 10], id="after a binding"),
+        pytest.param([pod_change(10), other_change(NODES, 9)], [], id="after a change of a Node"),
+        pytest.param([pod_change(9, "DELETED", node="n"), pod_change(10)], [], id="after a deletion"),
         pytest.param(
-            [of_other(JOBS, 9), of_pod(10, metadata=OF_JOB), of_other(JOBS, 11)], [9, 10], id="Pod of a Job"
+            [pod_change(9, "MODIFIED", status={"phase": "Failed"}, node="n"), pod_change(10)],
+            [],
+            id="after an end",
+        ),
+        pytest.param([pod_change(9, "MODIFIED"), pod_change(10)], [], id="after the removal of a gate"),
+        pytest.param([pod_change(8), pod_change(9, group="g"), pod_change(10)], [8], id="after a held Pod"),
+        pytest.param([other_change(JOBS, 9), pod_change(10, metadata=OF_JOB)], [], id="Jobs may be behind"),
+        pytest.param(
+            [other_change(JOBS, 9), pod_change(10, metadata=OF_JOB), other_change(JOBS, 11)],
+            [9, 10],
+            id="Pod of a Job",
         ),
         pytest.param(
-            [WatchBegan(WORKLOADS, 0), of_pod(10, metadata=OF_JOB), of_other(JOBS, 11)],
+            [WatchBegan(WORKLOADS, 0), pod_change(10, metadata=OF_JOB), other_change(JOBS, 11)],
             [],
             id="Kueue's Workloads may be behind",
         ),
         pytest.param(
             [
-                of_other(JOBS, 9, **below("CronJob", "batch/v1")),
-                of_pod(10, metadata=OF_JOB),
+                other_change(JOBS, 9, **owned_by("CronJob", "batch/v1")),
+                pod_change(10, metadata=OF_JOB),
                 changed(JOBS, 11),
             ],
             [],
@@ -127,36 +139,38 @@ def test_a_new_pod_that_names_another_object_is_held(fields) -> None:
         ),
     ],
 )
-def test_a_new_pod_goes_early_unless_it_or_an_older_change_needs_order(arrivals, released) -> None:
-    assert after_the_short_hold(*arrivals) == released
-    assert after_the_short_hold(*arrivals, hurries_pods=False) == []
+def test_new_pod_is_released_early_unless_it_or_older_change_needs_ordering(arrivals, released) -> None:
+    assert released_early(*arrivals) == released
+    assert released_early(*arrivals, hurries_pods=False) == []
 
 
 SCOPES = st.sampled_from([PODS, NODES])
 ARRIVALS = st.one_of(
     st.builds(changed, SCOPES, st.integers(1, 9) | st.just("opaque")),
-    st.builds(of_pod, st.integers(1, 9), st.sampled_from(["ADDED", "DELETED"])),
+    st.builds(pod_change, st.integers(1, 9), st.sampled_from(["ADDED", "DELETED"])),
     st.builds(ListBegan, SCOPES),
     st.builds(WatchBegan, SCOPES, st.just(0)),
 )
 
 
 @given(st.lists(st.lists(ARRIVALS)), st.booleans())
-def test_nothing_is_lost_and_each_watch_keeps_its_order(batches: list[list[Arrival]], hurries: bool) -> None:
+def test_sorter_loses_no_change_and_preserves_order_within_each_watch(
+    batches: list[list[Arrival]], hurries: bool
+) -> None:
     times = [0.0]
     sorter = Sorter(lambda: times[-1], hurries_pods=hurries)
     taken = []
     for batch in batches:
-        taken += after(sorter, *batch)
+        taken += put_and_take(sorter, *batch)
         times.append(times[-1] + REORDER_DELAY_S / 2)
     sorter.close()
-    taken += after(sorter)
+    taken += put_and_take(sorter)
 
     sent = [each for batch in batches for each in batch]
     assert sorted(taken, key=lambda each: each.scope) == sorted(sent, key=lambda each: each.scope)
 
 
-def test_a_reader_waits_while_the_sorter_is_full() -> None:
+def test_put_blocks_while_the_sorter_buffer_is_full() -> None:
     sorter, part = Sorter(), ListPart(PODS, (), MAX_BUFFER_BYTES)
     sorter.put(part)
     reader = Thread(target=sorter.put, args=(part,))

@@ -26,7 +26,7 @@ from real_cluster.cluster import node_of, shared_cluster
 from support.api_servers.changing_api_server import ChangingApiServer
 from support.api_servers.real_api_server import needs_assets
 from support.api_servers.scripted_api_server import write_kubeconfig
-from support.stores.growing import wait_for
+from support.stores.waiting import wait_for
 
 HOUR = 3600 * SECOND
 DAY = 24 * HOUR
@@ -67,7 +67,7 @@ def replica(cluster, client):
     return Replica(cluster, client, SchedulerRole("ganger"))
 
 
-def about_clocks(caplog):
+def clock_warnings(caplog):
     return [line for line in caplog.messages if "this machine" in line]
 
 
@@ -79,7 +79,9 @@ def server():
 
 @pytest.mark.parametrize("at_start", [False, True], ids=["later", "at the start"])
 @pytest.mark.parametrize("off", [40 * DAY, -40 * DAY], ids=["ahead", "behind"])
-def test_no_event_is_dated_by_a_wrong_clock(server, sqlite_path, tmp_path, caplog, off, at_start):
+def test_event_timestamps_stay_correct_when_local_clock_is_wrong(
+    server, sqlite_path, tmp_path, caplog, off, at_start
+):
     began = wall_us()
     with Machine(off * at_start).running(sqlite_path, write_kubeconfig(tmp_path, server.url)) as machine:
         for name, error in ("before", machine.off), ("during", off), ("still", off), ("after", 0):
@@ -87,12 +89,14 @@ def test_no_event_is_dated_by_a_wrong_clock(server, sqlite_path, tmp_path, caplo
             machine.records(server, name)
         assert all(began - 2 * SECOND < event.at < wall_us() + SECOND for event in machine.cluster.log.read())
         assert all(pause < HOUR for pause in machine.pauses())
-    wrong, right = about_clocks(caplog)
+    wrong, right = clock_warnings(caplog)
     assert f"d {'ahead of' if off > 0 else 'behind'} the API server's" in wrong
     assert "right again" in right
 
 
-def test_on_postgresql_a_recorder_waits_for_the_right_time(server, postgres_url, tmp_path, caplog):
+def test_on_postgresql_recorder_delays_writes_until_its_clock_is_correct(
+    server, postgres_url, tmp_path, caplog
+):
     with Machine().running(postgres_url, write_kubeconfig(tmp_path, server.url)) as machine:
         machine.off = 2 * HOUR
         server.put(POD, pod("during"))
@@ -103,7 +107,9 @@ def test_on_postgresql_a_recorder_waits_for_the_right_time(server, postgres_url,
         assert all(pause < HOUR for pause in machine.pauses())
 
 
-def test_a_sleep_is_a_gap_once_the_api_server_confirms_it(server, sqlite_path, tmp_path, monkeypatch, caplog):
+def test_clock_jump_is_logged_as_pause_only_after_api_server_confirms_time(
+    server, sqlite_path, tmp_path, monkeypatch, caplog
+):
     machine = Machine(-HOUR)
     monkeypatch.setattr(
         BaseHTTPRequestHandler, "date_time_string", lambda _: formatdate(time.time() + machine.off / SECOND)
@@ -117,7 +123,7 @@ def test_a_sleep_is_a_gap_once_the_api_server_confirms_it(server, sqlite_path, t
         with monkeypatch.context() as patch:
             patch.setattr(ApiClient, "_request_once", away)
             machine.off = 0
-            wait_for(lambda: any("has jumped by" in line for line in about_clocks(caplog)))
+            wait_for(lambda: any("has jumped by" in line for line in clock_warnings(caplog)))
             assert machine.cluster.clock.now() < wall_us() - HOUR / 2
         wait_for(lambda: any(pause > HOUR - 3 * SECOND for pause in machine.pauses()))
 
@@ -139,18 +145,18 @@ def test_a_replica_leads_only_while_its_clock_is_right(real, location, caplog, o
             leader, first.off = holder(), off
             wait_for(lambda: holder() not in (leader, None))
             binds("b")
-        wait_for(lambda: about_clocks(caplog))
+        wait_for(lambda: clock_warnings(caplog))
         assert first.follower.figures.obstacle().reason == "clock"
         assert holder() is None
         first.off = 0
         binds("c")
         assert first.cluster.log.head().at < wall_us() + SECOND
-    (line,) = about_clocks(caplog)
+    (line,) = clock_warnings(caplog)
     assert "the API server's" in line
 
 
 @needs_assets
-def test_a_replica_that_starts_with_a_wrong_clock_waits(real, sqlite_path):
+def test_replica_started_with_wrong_clock_writes_nothing_until_corrected(real, sqlite_path):
     real.create(pod("a", schedulerName="ganger"))
     with Machine(40 * DAY).running(sqlite_path, real.folder / "admin.kubeconfig", replica) as machine:
         wait_for(lambda: machine.follower.progress.obstacle.reason == "clock")

@@ -50,22 +50,22 @@ def quantity(written: str | float) -> Fraction:
 def offered(node: Manifest) -> Amounts:
     """The node's allocatable amounts."""
     allocatable = node.get("status", {}).get("allocatable", {})
-    return {resource: _whole(resource, quantity(amount)) for resource, amount in allocatable.items()}
+    return {resource: _round_up(resource, quantity(amount)) for resource, amount in allocatable.items()}
 
 
 def requested(pod: Manifest) -> Amounts:
     """What the pod requests of each resource; a request of nothing is left out."""
-    asked = {resource: _whole(resource, amount) for resource, amount in _asked(pod, {}).items()}
+    asked = {resource: _round_up(resource, amount) for resource, amount in _exact_requests(pod, {}).items()}
     return {resource: amount for resource, amount in asked.items() if amount > 0}
 
 
 def requested_when_scored(pod: Manifest) -> Amounts:
     """The pod's cpu and memory, where a container that does not say counts as UNSTATED."""
-    asked = _asked(pod, UNSTATED)
-    return {resource: _whole(resource, asked.get(resource, Fraction(0))) for resource in UNSTATED}
+    asked = _exact_requests(pod, UNSTATED)
+    return {resource: _round_up(resource, asked.get(resource, Fraction(0))) for resource in UNSTATED}
 
 
-def _asked(pod: Manifest, unstated: dict[str, Fraction]) -> dict[str, Fraction]:
+def _exact_requests(pod: Manifest, unstated: dict[str, Fraction]) -> dict[str, Fraction]:
     spec = pod["spec"]
     containers = spec.get("containers", [])
     initial = spec.get("initContainers", [])
@@ -105,5 +105,5 @@ def _sum(parts: list[dict[str, Fraction]]) -> dict[str, Fraction]:
     return total
 
 
-def _whole(resource: str, amount: Fraction) -> int:
+def _round_up(resource: str, amount: Fraction) -> int:
     return math.ceil(amount * 1000) if resource == "cpu" else math.ceil(amount)

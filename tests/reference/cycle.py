@@ -18,9 +18,8 @@ LEVELS = 5
 
 
 @dataclass(frozen=True)
-class Said:
-    """What is said of a group or a Pod: the reason and the message of its condition; of a group that
-    starts, SUCCESS and nothing."""
+class ConditionText:
+    """The reason and message of a group's or Pod's condition; SUCCESS and no message if it starts."""
 
     reason: str
     message: str = ""
@@ -36,9 +35,9 @@ class Outcome:
 
     verdict: str
     bound: dict[str, str] = field(default_factory=dict)
-    refused: dict[str, Said] = field(default_factory=dict)
+    refused: dict[str, ConditionText] = field(default_factory=dict)
     skipped: list[str] = field(default_factory=list)
-    groups: dict[str, Said] = field(default_factory=dict)
+    groups: dict[str, ConditionText] = field(default_factory=dict)
     victims: list[str] = field(default_factory=list)
     hopes: dict[str, str] | None = field(default_factory=dict)
 
@@ -52,9 +51,9 @@ def attempt_pod(pod: Manifest, world: World) -> Outcome:
     if trial.node is not None:
         return Outcome(SUCCESS, bound={key: trial.node})
     if not world.hosts:
-        return Outcome(UNSCHEDULABLE, refused={key: Said(UNSCHEDULABLE, trial.text)})
+        return Outcome(UNSCHEDULABLE, refused={key: ConditionText(UNSCHEDULABLE, trial.text)})
     answer = preempt_pod(world, trial)
-    said = Said(UNSCHEDULABLE, f"{trial.text} preemption: {answer.text}")
+    said = ConditionText(UNSCHEDULABLE, f"{trial.text} preemption: {answer.text}")
     verdict = WAITING if answer.waited else UNSCHEDULABLE
     return Outcome(verdict, refused={key: said}, victims=answer.victims, hopes=answer.nodes)
 
@@ -62,9 +61,9 @@ def attempt_pod(pod: Manifest, world: World) -> Outcome:
 def attempt_tree(tree: Tree, world: World) -> Outcome:
     """One cycle of a root, with everybody who waits below it."""
     queued = [pod for leaf in tree.leaves() for pod in leaf.waiting]
-    fault = disagreement(tree)
+    fault = tree_error(tree)
     if fault is not None:
-        return _told(ERROR, fail(tree, fault), None, [])
+        return _build_outcome(ERROR, fail(tree, fault), None, [])
     skipped = [key_of(pod) for pod in queued if is_deleting(pod)]
     members = [pod for pod in queued if not is_deleting(pod)]
     if not members:
@@ -73,32 +72,32 @@ def attempt_tree(tree: Tree, world: World) -> Outcome:
         leaf.waiting = [pod for pod in leaf.waiting if not is_deleting(pod)]
     result = run_tree(tree, world.hosts, world.hopes)
     if result.status.kind != UNSCHEDULABLE:
-        return _told(result.status.kind, result, None, skipped)
+        return _build_outcome(result.status.kind, result, None, skipped)
     answer = preempt_group(world, tree.manifest, members, lambda hosts: run_tree(tree, hosts, world.hopes))
     if answer.error:
-        return _told(ERROR, fail(tree, answer.text), None, skipped)
-    return _told(WAITING if answer.waited else UNSCHEDULABLE, result, answer, skipped)
+        return _build_outcome(ERROR, fail(tree, answer.text), None, skipped)
+    return _build_outcome(WAITING if answer.waited else UNSCHEDULABLE, result, answer, skipped)
 
 
-def _told(verdict: str, root: Result, answer: Answer | None, skipped: list[str]) -> Outcome:
-    """The outcome with what everybody is told; `answer` is that of preemption, if it was asked."""
-    groups: dict[str, Said] = {}
-    refused: dict[str, Said] = {}
+def _build_outcome(verdict: str, root: Result, answer: Answer | None, skipped: list[str]) -> Outcome:
+    """Return the outcome with all conditions; `answer` is that of preemption, if it ran."""
+    groups: dict[str, ConditionText] = {}
+    refused: dict[str, ConditionText] = {}
     for result in root.each():
         status, text = result.status, result.status.message
         whole = text
         if answer is not None and status.kind == UNSCHEDULABLE:
             whole = f"{text}, pod group preemption: {answer.text}"
-        groups[result.tree.subject] = Said(status.kind, whole)
+        groups[result.tree.subject] = ConditionText(status.kind, whole)
         trials = {key_of(trial.pod): trial for trial in result.trials}
         for key in map(key_of, result.tree.waiting):
             if key not in trials:
-                refused[key] = Said(status.kind, text)
+                refused[key] = ConditionText(status.kind, text)
             elif trials[key].node is None:
-                refused[key] = Said(UNSCHEDULABLE, trials[key].text)
+                refused[key] = ConditionText(UNSCHEDULABLE, trials[key].text)
             elif not result.succeeded:
                 prefix = "" if verdict == WAITING else f"{GROUP_UNSCHEDULABLE}, "
-                refused[key] = Said(UNSCHEDULABLE, prefix + whole)
+                refused[key] = ConditionText(UNSCHEDULABLE, prefix + whole)
     return Outcome(
         verdict,
         bound={key_of(pod): node for pod, node in root.placed},
@@ -110,12 +109,12 @@ def _told(verdict: str, root: Result, answer: Answer | None, skipped: list[str])
     )
 
 
-def disagreement(tree: Tree) -> str | None:
+def tree_error(tree: Tree) -> str | None:
     """The first way in which the tree is not what one may be: too deep, or a group or a pod, waiting or
     running, is not like its root; None if there is none."""
     if tree.levels > LEVELS:
         return f"hierarchy depth {tree.levels} exceeds maximum allowed depth {LEVELS}"
-    fault = _group_unlike(tree, tree)
+    fault = _group_mismatch(tree, tree)
     if fault is not None:
         return fault
     pods = [pod for leaf in tree.leaves() for pod in leaf.waiting]
@@ -134,7 +133,7 @@ def disagreement(tree: Tree) -> str | None:
     return None
 
 
-def _group_unlike(root: Tree, tree: Tree) -> str | None:
+def _group_mismatch(root: Tree, tree: Tree) -> str | None:
     same = "all pod groups in a hierarchy should have the same"
     for child in tree.children:
         for what, of in (("priority", priority_of), ("preemption policy", policy_of)):
@@ -142,7 +141,7 @@ def _group_unlike(root: Tree, tree: Tree) -> str | None:
             if mine != its:
                 got = f'got {mine} ("{child.key}") and {its} ("{root.key}")'
                 return f"{same} {what} as the root pod group's {what}, {got}"
-        fault = _group_unlike(root, child)
+        fault = _group_mismatch(root, child)
         if fault is not None:
             return fault
     return None

@@ -113,12 +113,14 @@ def required_terms(pod: Manifest) -> list[Manifest] | None:
 
 def term_matches(term: Manifest, host: Host) -> bool:
     """All expressions and fields hold; a term without any matches nothing."""
-    checks = [_holds(expression, host.labels) for expression in term.get("matchExpressions", [])]
-    checks += [_holds(field, {"metadata.name": host.name}) for field in term.get("matchFields", [])]
+    checks = [_expression_matches(expression, host.labels) for expression in term.get("matchExpressions", [])]
+    checks += [
+        _expression_matches(field, {"metadata.name": host.name}) for field in term.get("matchFields", [])
+    ]
     return bool(checks) and all(checks)
 
 
-def _holds(expression: Manifest, labels: dict[str, str]) -> bool:
+def _expression_matches(expression: Manifest, labels: dict[str, str]) -> bool:
     value = labels.get(expression["key"])
     values = expression.get("values", [])
     match expression["operator"]:
@@ -170,7 +172,7 @@ def pinned_nodes(pod: Manifest) -> set[str] | None:
 
 def node_ports(pod: Manifest, host: Host) -> Refusal | None:
     taken = [port for other in host.pods for port in host_ports(other)]
-    if any(_clash(mine, theirs) for mine in host_ports(pod) for theirs in taken):
+    if any(_ports_conflict(mine, theirs) for mine in host_ports(pod) for theirs in taken):
         return Refusal(
             ("node(s) didn't have free ports for the requested pod ports",), unresolvable_verdict=False
         )
@@ -193,7 +195,7 @@ def host_ports(pod: Manifest) -> list[HostPort]:
     return ports
 
 
-def _clash(mine: HostPort, theirs: HostPort) -> bool:
+def _ports_conflict(mine: HostPort, theirs: HostPort) -> bool:
     same_ip = mine[0] == theirs[0] or "0.0.0.0" in (mine[0], theirs[0])
     return same_ip and mine[1:] == theirs[1:]
 

@@ -61,7 +61,7 @@ def minimum_of(group: Manifest) -> int:
     return 1 if gang is None else int(gang.get("minCount") or gang.get("minGroupCount"))
 
 
-def goes_whole(group: Manifest) -> bool:
+def is_evicted_whole(group: Manifest) -> bool:
     """Are all its pods evicted together or not at all?"""
     return "all" in (group["spec"].get("disruptionMode") or {})
 
@@ -72,7 +72,7 @@ def parent_of(group: Manifest) -> str | None:
 
 
 @dataclass(frozen=True)
-class Way:
+class Ancestry:
     """The way up from a group: the `groups` that are there. `flaw` says why it does not end at a root;
     `missing` is the group that is not there, if that is why."""
 
@@ -81,20 +81,20 @@ class Way:
     missing: str | None = None
 
 
-def way_up(groups: Groups, subject: str) -> Way:
+def ancestry_of(groups: Groups, subject: str) -> Ancestry:
     found: list[str] = []
     above: str | None = subject
     while above is not None:
         kind, _, key = above.partition("/")
         if above not in groups:
             called = "pod group" if kind == LEAF else "composite pod group"
-            return Way(found, f"{called} {key} not found in workload forest", above)
+            return Ancestry(found, f"{called} {key} not found in workload forest", above)
         if above in found:
             names = [each.rpartition("/")[2] for each in [*found, above]]
-            return Way(found, f"cycle detected in hierarchy: {' -> '.join(names)}")
+            return Ancestry(found, f"cycle detected in hierarchy: {' -> '.join(names)}")
         found.append(above)
         above = parent_of(groups[above])
-    return Way(found)
+    return Ancestry(found)
 
 
 def children_of(groups: Groups, subject: str) -> list[str]:

@@ -23,14 +23,24 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
 from reference.amounts import Manifest
-from reference.cycle import WAITING, Outcome, Said, attempt_pod, attempt_tree
+from reference.backoff import SECOND, due_us
+from reference.cycle import WAITING, ConditionText, Outcome, attempt_pod, attempt_tree
 from reference.filters import TERMINAL, Host
-from reference.forest import COMPOSITE, LEAF, Groups, Tree, Way, goes_whole, is_ready, tree_of, way_up
+from reference.forest import (
+    COMPOSITE,
+    LEAF,
+    Ancestry,
+    Groups,
+    Tree,
+    ancestry_of,
+    is_evicted_whole,
+    is_ready,
+    tree_of,
+)
 from reference.preemption import COMPOSITE as COMPOSITE_UNIT
 from reference.preemption import GROUP, POD, Running, World
 from reference.tree import ERROR, SUCCESS, UNSCHEDULABLE
 from reference.trials import Trial, is_deleting, key_of, place, priority_of, scheduler_of
-from reference.waiting import SECOND, due_us
 
 ACTIVE, BACKOFF, UNSCHEDULABLE_LANE, GATED = "active", "backoff", "unschedulable", "gated"
 SILENCE = 300 * SECOND
@@ -133,13 +143,13 @@ class Model:
         """A new object, also where one of that name was there before."""
         kind = manifest["kind"]
         self._check_scope(manifest)
-        self.speak()
+        self.mark_incomplete_trees()
         if kind == "Pod":
             self.pods.pop(key_of(manifest), None)
             self._refresh_entities()
             self.pods[key_of(manifest)] = self._new_pod(manifest)
         elif kind in (LEAF, COMPOSITE):
-            self._groups_of(kind)[key_of(manifest)] = Group(manifest, _observed(manifest))
+            self._groups_of(kind)[key_of(manifest)] = Group(manifest, _conditions_of(manifest))
         else:
             self._put(kind, manifest)
         self._refresh_entities()
@@ -148,7 +158,7 @@ class Model:
         """Replace the manifest. A pod that has a node keeps it, whatever the manifest says."""
         kind = manifest["kind"]
         self._check_scope(manifest)
-        self.speak()
+        self.mark_incomplete_trees()
         if kind == "Pod":
             pod = self.pods[key_of(manifest)]
             if is_deleting(pod.manifest) and not is_deleting(manifest):
@@ -166,7 +176,7 @@ class Model:
 
     def delete(self, kind: str, key: str) -> None:
         """The object is gone: grace periods and finalizers are over."""
-        self.speak()
+        self.mark_incomplete_trees()
         if kind == "Node":
             del self.nodes[key]
         elif kind == "Pod":
@@ -179,13 +189,13 @@ class Model:
             self.namespaces.pop(key, None)
         self._refresh_entities()
 
-    def speak(self) -> None:
-        """The pods of trees that have been incomplete for long say so."""
+    def mark_incomplete_trees(self) -> None:
+        """Set the condition Unschedulable on the pods of trees that have long been incomplete."""
         for name, since in self.incomplete.items():
             waiting = self.queued(name)
             if self.now >= since + SILENCE and not any(pod.gates for pod in waiting):
                 for pod in waiting:
-                    said = Condition("False", UNSCHEDULABLE, self._way(pod).flaw)
+                    said = Condition("False", UNSCHEDULABLE, self._ancestry(pod).flaw)
                     pod.conditions["PodScheduled"] = said
 
     def _put(self, kind: str, manifest: Manifest) -> None:
@@ -202,7 +212,7 @@ class Model:
 
     def _new_pod(self, manifest: Manifest) -> Pod:
         self._arrivals += 1
-        pod = Pod(manifest, arrival=self._arrivals, entered_at=self.now, conditions=_observed(manifest))
+        pod = Pod(manifest, arrival=self._arrivals, entered_at=self.now, conditions=_conditions_of(manifest))
         pod.node = manifest["spec"].get("nodeName") or None
         if pod.node is None:
             pod.hope = manifest.get("status", {}).get("nominatedNodeName")
@@ -257,13 +267,13 @@ class Model:
         if pod.group is None:
             return f"Pod/{key_of(pod.manifest)}"
         if pod.group not in self._entities_of:
-            way = self._way(pod)
+            way = self._ancestry(pod)
             root = way.groups[-1] if way.flaw is None else way.missing or f"{LEAF}/{pod.group}"
             self._entities_of[pod.group] = root
         return self._entities_of[pod.group]
 
-    def _way(self, pod: Pod) -> Way:
-        return way_up(self.forest(), f"{LEAF}/{pod.group}")
+    def _ancestry(self, pod: Pod) -> Ancestry:
+        return ancestry_of(self.forest(), f"{LEAF}/{pod.group}")
 
     def _is_queued(self, pod: Pod) -> bool:
         ours = scheduler_of(pod.manifest) in self._scheduler_names
@@ -328,7 +338,7 @@ class Model:
         kind, _, key = entity.partition("/")
         if kind == "Pod" or not queued:
             return None
-        name, flaw = key.partition("/")[2], self._way(queued[0]).flaw
+        name, flaw = key.partition("/")[2], self._ancestry(queued[0]).flaw
         if flaw is not None:
             missing = f'waiting for pods\'s pod group "{name}" to appear in scheduling queue'
             return missing if kind == LEAF and key not in self.groups else flaw
@@ -382,17 +392,21 @@ class Model:
         Backoff does not matter, gates do.
         """
         record = self.entities.get(entity)
-        return record is not None and self.gate(entity) is None and self._changes(self._attempted(entity))
+        return (
+            record is not None
+            and self.gate(entity) is None
+            and self._has_effect(self._predict_outcome(entity))
+        )
 
-    def _changes(self, outcome: Outcome) -> bool:
-        hopes = any(self.pods[key].hope != node for key, node in self._hopes_after(outcome).items())
+    def _has_effect(self, outcome: Outcome) -> bool:
+        hopes = any(self.pods[key].hope != node for key, node in self._nominations_after(outcome).items())
         return bool(outcome.bound) or bool(self._to_evict(outcome)) or hopes
 
     def _to_evict(self, outcome: Outcome) -> list[str]:
         """The victims that are not being deleted anyway."""
         return [key for key in outcome.victims if not is_deleting(self.pods[key].manifest)]
 
-    def _hopes_after(self, outcome: Outcome) -> dict[str, str | None]:
+    def _nominations_after(self, outcome: Outcome) -> dict[str, str | None]:
         """The nominated nodes of those who are in the attempt and stay behind.
 
         A single pod that has candidates sends those of lower priority away from its node.
@@ -414,13 +428,13 @@ class Model:
         It is, if its verdict would be another or change something, or if a member was never tried.
         """
         before = self.entities[entity].failure
-        after = self._attempted(entity)
+        after = self._predict_outcome(entity)
         untried = any(pod.attempts == 0 for pod in self.queued(entity))
-        return before is None or untried or before.verdict != after.verdict or self._changes(after)
+        return before is None or untried or before.verdict != after.verdict or self._has_effect(after)
 
     def would_read_otherwise(self, entity: str) -> bool:
         """Would an attempt made now write other texts, though perhaps with the same verdict?"""
-        outcome = self._attempted(entity)
+        outcome = self._predict_outcome(entity)
         for key, said in outcome.refused.items():
             written = self.pods[key].conditions.get("PodScheduled")
             if written is None or written.message != said.message:
@@ -455,14 +469,14 @@ class Model:
             return all(self.rank(entity) <= self.rank(other) for other in self.active())
         if entity.startswith("PodGroup/") or self.active():
             return False
-        return all(self._early_rank(entity) <= self._early_rank(other) for other in self._early())
+        return all(self._early_rank(entity) <= self._early_rank(other) for other in self._woken_pods())
 
     def attempt_once(self) -> Attempt | None:
         """Try the first entity of the active lane; if there is none, a single pod may leave its backoff."""
-        ready = self.active() or self._early()
+        ready = self.active() or self._woken_pods()
         return self.attempt(ready[0]) if ready else None
 
-    def _early(self) -> list[str]:
+    def _woken_pods(self) -> list[str]:
         """Single pods that were woken while they backed off, in the order of the backoff lane."""
         pods = [name for name in self.entities if name.startswith("Pod/") and self.lane(name) == BACKOFF]
         return sorted(pods, key=self._early_rank)
@@ -472,19 +486,19 @@ class Model:
 
     def attempt(self, entity: str) -> Attempt:
         """Try the entity now and write down what comes of it."""
-        outcome = self._attempted(entity)
+        outcome = self._predict_outcome(entity)
         record = self.entities[entity]
         record.attempts += 1
         for pod in self.queued(entity):
             pod.attempts += 1
-        self._write_hopes(outcome)
+        self._write_nominations(outcome)
         self._write_pods(outcome)
         for subject, said in outcome.groups.items():
             kind, _, key = subject.partition("/")
             self._write_group(self._groups_of(kind)[key], INITIALLY[kind], said)
         for key in self._to_evict(outcome):
             self._evict(self.pods[key], entity)
-        self._put_back(record, outcome)
+        self._requeue(record, outcome)
         return Attempt(entity, record.attempts, self.now, outcome)
 
     def advance(self, to: int) -> list[Attempt]:
@@ -494,7 +508,7 @@ class Model:
             self.now = max(self.now, due)
             attempts += self._try_all()
         self.now = max(self.now, to)
-        self.speak()
+        self.mark_incomplete_trees()
         return attempts
 
     def settle(self) -> list[Attempt]:
@@ -514,7 +528,7 @@ class Model:
             attempts.append(attempt)
         return attempts
 
-    def _attempted(self, entity: str) -> Outcome:
+    def _predict_outcome(self, entity: str) -> Outcome:
         """What an attempt at the entity would come to on the present state."""
         if entity not in self._foreseen:
             self._foreseen[entity] = self._attempt_in(self.world(entity), entity)
@@ -542,8 +556,8 @@ class Model:
     def _running(self, pod: Pod) -> Running:
         """A pod on a node, as preemption sees it: it is ranked by the last group on the way to its root."""
         forest = self.forest()
-        above = self._way(pod).groups if pod.group is not None else []
-        whole = [subject for subject in above if goes_whole(forest[subject])]
+        above = self._ancestry(pod).groups if pod.group is not None else []
+        whole = [subject for subject in above if is_evicted_whole(forest[subject])]
         if not above:
             kind, ranked = POD if pod.group is None else GROUP, pod.manifest
         else:
@@ -558,8 +572,8 @@ class Model:
             evicted=pod.is_evicted,
         )
 
-    def _write_hopes(self, outcome: Outcome) -> None:
-        for key, node in self._hopes_after(outcome).items():
+    def _write_nominations(self, outcome: Outcome) -> None:
+        for key, node in self._nominations_after(outcome).items():
             self.pods[key].hope = node
 
     def _write_pods(self, outcome: Outcome) -> None:
@@ -571,7 +585,7 @@ class Model:
         for key in outcome.skipped:
             self.pods[key].dropped = True
 
-    def _write_group(self, group: Group, condition: str, said: Said) -> None:
+    def _write_group(self, group: Group, condition: str, said: ConditionText) -> None:
         """Once True, the condition stays True."""
         before = group.conditions.get(condition)
         if said.reason == SUCCESS:
@@ -588,12 +602,14 @@ class Model:
         text = f"{scheduler}: preempting to accommodate a higher priority {kind}"
         pod.conditions["DisruptionTarget"] = Condition("True", PREEMPTED, text)
         forest = self.forest()
-        if pod.group is not None and any(goes_whole(forest[above]) for above in self._way(pod).groups):
+        if pod.group is not None and any(
+            is_evicted_whole(forest[above]) for above in self._ancestry(pod).groups
+        ):
             self.groups[pod.group].conditions["DisruptionTarget"] = Condition("True", PREEMPTED, text)
         metadata = {**pod.manifest["metadata"], "deletionTimestamp": rfc3339(self.now)}
         pod.manifest = {**pod.manifest, "metadata": metadata}
 
-    def _put_back(self, record: Entity, outcome: Outcome) -> None:
+    def _requeue(self, record: Entity, outcome: Outcome) -> None:
         """Failures count and renew the timestamp; a success clears both counts and backs nobody off."""
         if outcome.verdict == ERROR:
             record.errors += 1
@@ -617,21 +633,20 @@ class Model:
         incomplete: set[str] = set()
         for pod in self.pods.values():
             if self._is_queued(pod):
-                complete = pod.group is None or self._way(pod).flaw is None
+                complete = pod.group is None or self._ancestry(pod).flaw is None
                 (whole if complete else incomplete).add(self.entity_of(pod))
         self.entities = {name: record for name, record in self.entities.items() if name in whole}
         for name in whole - self.entities.keys():
             self.entities[name] = Entity(name, timestamp=self.now)
         self.incomplete = {name: self.incomplete.get(name, self.now) for name in incomplete}
-        self.speak()
+        self.mark_incomplete_trees()
 
 
 def rfc3339(us: int) -> str:
     return datetime.fromtimestamp(us / SECOND, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
-def _observed(manifest: Manifest) -> dict[str, Condition]:
-    """The conditions that the manifest brings along."""
+def _conditions_of(manifest: Manifest) -> dict[str, Condition]:
     return {
         given["type"]: Condition(given["status"], given.get("reason"), given.get("message"))
         for given in manifest.get("status", {}).get("conditions", [])

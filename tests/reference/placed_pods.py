@@ -1,4 +1,4 @@
-"""What other pods have to say about a node, one node, one pod and one term at a time.
+"""The filters and scores that depend on other pods, one node, one pod and one term at a time.
 
 Source: kube-scheduler 1.37, PodTopologySpread and InterPodAffinity; KEP-895, KEP-3022, KEP-3094,
 KEP-3633. A cluster is a list of all hosts; a namespace without a Namespace object has its name as only label.
@@ -30,11 +30,11 @@ def selected(selector: Manifest | None, labels: dict[str, str]) -> bool:
         return False
     wanted = selector.get("matchLabels") or {}
     return all(labels.get(key) == value for key, value in wanted.items()) and all(
-        _holds(expression, labels) for expression in selector.get("matchExpressions") or []
+        _expression_matches(expression, labels) for expression in selector.get("matchExpressions") or []
     )
 
 
-def _holds(expression: Manifest, labels: dict[str, str]) -> bool:
+def _expression_matches(expression: Manifest, labels: dict[str, str]) -> bool:
     has = expression["key"] in labels
     among = has and labels[expression["key"]] in expression.get("values", [])
     return {"In": among, "NotIn": not among, "Exists": has, "DoesNotExist": not has}[expression["operator"]]
@@ -50,7 +50,9 @@ def selects(rule: Manifest, owner: Manifest, other: Manifest) -> bool:
     )
 
 
-def about(term: Manifest, owner: Manifest, other: Manifest, namespaces: dict[str, dict[str, str]]) -> bool:
+def term_selects(
+    term: Manifest, owner: Manifest, other: Manifest, namespaces: dict[str, dict[str, str]]
+) -> bool:
     """Is the (anti-)affinity term of `owner` about `other`?"""
     named, selector = term.get("namespaces") or [], term.get("namespaceSelector")
     theirs = namespace_of(other)
@@ -81,7 +83,7 @@ def inter_pod_affinity(pod: Manifest, host: Host, cluster: Sequence[Host]) -> Re
     everyone = [(other, where) for where in cluster for other in where.pods]
 
     def all_about(other: Manifest) -> bool:
-        return all(about(term, pod, other, host.namespaces) for term in wanted)
+        return all(term_selects(term, pod, other, host.namespaces) for term in wanted)
 
     fitting = [where for other, where in everyone if all_about(other)] if wanted else []
     keys = [term["topologyKey"] for term in wanted]
@@ -92,13 +94,15 @@ def inter_pod_affinity(pod: Manifest, host: Host, cluster: Sequence[Host]) -> Re
             return Refusal(("node(s) didn't match pod affinity rules",), unresolvable_verdict=True)
     for term in unwanted:
         if any(
-            same_domain(term["topologyKey"], host, where) and about(term, pod, other, host.namespaces)
+            same_domain(term["topologyKey"], host, where) and term_selects(term, pod, other, host.namespaces)
             for other, where in everyone
         ):
             return Refusal(("node(s) didn't match pod anti-affinity rules",), unresolvable_verdict=False)
     for other, where in everyone:
         for term in required(other, "podAntiAffinity"):
-            if same_domain(term["topologyKey"], host, where) and about(term, other, pod, host.namespaces):
+            if same_domain(term["topologyKey"], host, where) and term_selects(
+                term, other, pod, host.namespaces
+            ):
                 return Refusal(
                     ("node(s) didn't satisfy existing pods anti-affinity rules",), unresolvable_verdict=False
                 )
@@ -119,7 +123,7 @@ def counts_for(constraint: Manifest, rules: list[Manifest], pod: Manifest, host:
     return constraint.get("nodeTaintsPolicy") != "Honor" or taint_toleration(pod, host) is None
 
 
-def alike(constraint: Manifest, pod: Manifest, host: Host) -> int:
+def count_matching(constraint: Manifest, pod: Manifest, host: Host) -> int:
     """How many pods on the host the constraint counts: none if it selects all."""
     selector, mine = constraint.get("labelSelector") or {}, labels_of(pod)
     if not any(selector.values()) and not any(key in mine for key in constraint.get("matchLabelKeys") or []):
@@ -143,7 +147,7 @@ def pod_topology_spread(pod: Manifest, host: Host, cluster: Sequence[Host]) -> R
         for other in cluster:
             if counts_for(rule, rules, pod, other):
                 value = other.labels[key]
-                counts[value] = counts.get(value, 0) + alike(rule, pod, other)
+                counts[value] = counts.get(value, 0) + count_matching(rule, pod, other)
         least = min(counts.values()) if counts and len(counts) >= rule.get("minDomains", 1) else 0
         itself = int(selects(rule, pod, pod))
         if counts.get(host.labels[key], 0) + itself - least > rule["maxSkew"]:
@@ -156,7 +160,7 @@ def score_topology_spread(pod: Manifest, feasible: list[Host], cluster: Sequence
     compared = [host for host in feasible if all(rule["topologyKey"] in host.labels for rule in rules)]
     if not rules or not compared:
         return [0] * len(feasible)
-    raw = {host.name: _crowding(pod, host, rules, compared, cluster) for host in compared}
+    raw = {host.name: _raw_spread_score(pod, host, rules, compared, cluster) for host in compared}
     most, least = max(raw.values()), min(raw.values())
     return [
         0 if host.name not in raw else 100 if most == 0 else 100 * (most + least - raw[host.name]) // most
@@ -164,18 +168,18 @@ def score_topology_spread(pod: Manifest, feasible: list[Host], cluster: Sequence
     ]
 
 
-def _crowding(
+def _raw_spread_score(
     pod: Manifest, host: Host, rules: list[Manifest], compared: list[Host], cluster: Sequence[Host]
 ) -> int:
     total = 0.0
     for rule in rules:
         key = rule["topologyKey"]
         if key == HOST:
-            domains, count = len(compared), alike(rule, pod, host)
+            domains, count = len(compared), count_matching(rule, pod, host)
         else:
             domains = len({other.labels[key] for other in compared})
             count = sum(
-                alike(rule, pod, other)
+                count_matching(rule, pod, other)
                 for other in cluster
                 if same_domain(key, host, other) and counts_for(rule, rules, pod, other)
             )
@@ -187,12 +191,12 @@ def score_inter_pod_affinity(
     pod: Manifest, feasible: list[Host], cluster: Sequence[Host], hard_weight: int = 1
 ) -> list[int]:
     """`hard_weight` is what a required affinity of another pod counts."""
-    raw = [_liking(pod, host, cluster, hard_weight) for host in feasible]
+    raw = [_raw_affinity_score(pod, host, cluster, hard_weight) for host in feasible]
     most, least = max(raw), min(raw)
     return [int(100 * ((points - least) / (most - least))) if most > least else 0 for points in raw]
 
 
-def _liking(pod: Manifest, host: Host, cluster: Sequence[Host], hard_weight: int) -> int:
+def _raw_affinity_score(pod: Manifest, host: Host, cluster: Sequence[Host], hard_weight: int) -> int:
     total = 0
     for where in cluster:
         for other in where.pods:
@@ -200,7 +204,7 @@ def _liking(pod: Manifest, host: Host, cluster: Sequence[Host], hard_weight: int
             both = [(weight, term, pod, other) for weight, term in preferred(pod)]
             both += [(weight, term, other, pod) for weight, term in theirs]
             for weight, term, owner, subject in both:
-                if same_domain(term["topologyKey"], host, where) and about(
+                if same_domain(term["topologyKey"], host, where) and term_selects(
                     term, owner, subject, host.namespaces
                 ):
                     total += weight

@@ -43,14 +43,14 @@ def domains(tree: Tree, key: str, cluster: list[Host], names: list[str]) -> dict
     return {value: found[value] for value in sorted(found)}
 
 
-def most_hoped_for(tree: Tree, placements: dict[str, list[str]], hopes: dict[str, str]) -> str:
+def most_nominated(tree: Tree, placements: dict[str, list[str]], hopes: dict[str, str]) -> str:
     """The placement with most of the nodes that the group's members are nominated to, of equals the first."""
     members = [key_of(pod) for leaf in tree.leaves() for pod in leaf.waiting]
     wanted = [hopes[key] for key in members if key in hopes]
     return max(placements, key=lambda value: sum(node in placements[value] for node in wanted))
 
 
-def best_of(choices: dict[str, tuple[list[str], Placed]], running: int, cluster: list[Host]) -> str:
+def best_placement(choices: dict[str, tuple[list[str], Placed]], running: int, cluster: list[Host]) -> str:
     """The placement with the best score, of equals the first by name.
 
     Each has its nodes and what would be placed there; `running` members of the group have a node already.
@@ -58,13 +58,13 @@ def best_of(choices: dict[str, tuple[list[str], Placed]], running: int, cluster:
     members = {value: running + len(placed) for value, (_, placed) in choices.items()}
     scores = {
         value: members[value] * 100 // max(members.values())
-        + fullness([host for host in cluster if host.name in names], [pod for pod, _ in placed])
+        + most_allocated_score([host for host in cluster if host.name in names], [pod for pod, _ in placed])
         for value, (names, placed) in choices.items()
     }
     return min(choices, key=lambda value: (-scores[value], value))
 
 
-def fullness(
+def most_allocated_score(
     hosts: list[Host],
     placed: list[Manifest],
     resources: Sequence[tuple[str, int]] = (("cpu", 1), ("memory", 1)),
@@ -76,16 +76,16 @@ def fullness(
     points = weights = 0
     for resource, weight in resources:
         owners = [host for host in hosts if offered(host.node).get(resource, 0) > 0]
-        asked = sum(_counted(resource, pod) for pod in placed)
+        asked = sum(_scored_request(resource, pod) for pod in placed)
         always = resource in ("cpu", "memory", "ephemeral-storage")
         if resource == "pods" or not owners or not (always or asked):
             continue
         whole = sum(offered(host.node)[resource] for host in owners)
-        used = asked + sum(_counted(resource, pod) for host in owners for pod in host.pods)
+        used = asked + sum(_scored_request(resource, pod) for host in owners for pod in host.pods)
         points += weight * (100 if used > whole else used * 100 // whole)
         weights += weight
     return points // weights if weights else 0
 
 
-def _counted(resource: str, pod: Manifest) -> int:
+def _scored_request(resource: str, pod: Manifest) -> int:
     return requested_when_scored(pod).get(resource, requested(pod).get(resource, 0))

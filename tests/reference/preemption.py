@@ -14,13 +14,13 @@ from reference.tree import ERROR, Result
 from reference.trials import (
     Placed,
     Trial,
-    beside,
     is_deleting,
     key_of,
     policy_of,
     priority_of,
     refuse_among,
-    unavailable,
+    unavailable_message,
+    with_placed,
 )
 
 NEVER = "not eligible due to preemptionPolicy=Never."
@@ -90,10 +90,10 @@ class World:
         there = [unit for unit in found if any(each.node in names for each in unit.pods)]
         return sorted((unit for unit in there if unit.priority < below), key=Unit.importance)
 
-    def breaking(self, units: list[Unit]) -> list[tuple[Unit, int]]:
+    def budget_violations(self, units: list[Unit]) -> list[tuple[Unit, int]]:
         """Those of `units` that would break a budget, if all of them went in this order, each with how many
         of its pods do."""
-        left = [allowed(budget, self.pods) for budget in self.budgets]
+        left = [disruptions_allowed(budget, self.pods) for budget in self.budgets]
         broken = []
         for unit in units:
             count = 0
@@ -112,7 +112,7 @@ class World:
     def victims(self, units: list[Unit], placed: Placed) -> list[Unit]:
         """Those of `units` that cannot stay beside the pods that are `placed`."""
         out = list(units)
-        broken = [unit for unit, _ in self.breaking(units)]
+        broken = [unit for unit, _ in self.budget_violations(units)]
         for unit in broken + [each for each in units if each not in broken]:
             out.remove(unit)
             if not _all_fit(placed, self.without(out)):
@@ -126,7 +126,7 @@ class World:
             replace(host, pods=[pod for pod in host.pods if key_of(pod) not in gone]) for host in self.hosts
         ]
 
-    def ending(self, nodes: set[str], below: int) -> list[str]:
+    def terminating_victims(self, nodes: set[str], below: int) -> list[str]:
         """The pods of lower priority on these nodes that the scheduler has evicted, the oldest first."""
         there = nodes & {host.name for host in self.hosts}
         return [
@@ -143,7 +143,7 @@ def protects(budget: Manifest, pod: Manifest) -> bool:
     return bool(asks) and namespace_of(budget) == namespace_of(pod) and selected(selector, labels_of(pod))
 
 
-def allowed(budget: Manifest, pods: list[Manifest]) -> int:
+def disruptions_allowed(budget: Manifest, pods: list[Manifest]) -> int:
     """How many more of its pods may go: as its status says, else as a disruption controller would count."""
     status = budget.get("status") or {}
     if "disruptionsAllowed" in status:
@@ -156,20 +156,20 @@ def allowed(budget: Manifest, pods: list[Manifest]) -> int:
     )
     spec = budget["spec"]
     if spec.get("maxUnavailable") is not None:
-        desired = max(len(expected) - _count(spec["maxUnavailable"], len(expected)), 0)
+        desired = max(len(expected) - _resolve_percent(spec["maxUnavailable"], len(expected)), 0)
     else:
-        desired = _count(spec.get("minAvailable") or 0, len(expected))
+        desired = _resolve_percent(spec.get("minAvailable") or 0, len(expected))
     return max(healthy - desired, 0)
 
 
-def _count(amount: int | str, of: int) -> int:
+def _resolve_percent(amount: int | str, of: int) -> int:
     return amount if isinstance(amount, int) else ceil(int(amount.removesuffix("%")) * of / 100)
 
 
 def _all_fit(placed: Placed, cluster: list[Host]) -> bool:
     """Can the pods go to their hosts one after the other?"""
     for number, (pod, name) in enumerate(placed):
-        usage = beside(cluster, placed[:number])
+        usage = with_placed(cluster, placed[:number])
         (host,) = (host for host in usage if host.name == name)
         if refuse_among(pod, host, usage) is not None:
             return False
@@ -195,7 +195,7 @@ def preempt_group(
     if policy_of(root) == "Never":
         return Answer(NEVER)
     hopes = {world.hopes[key] for key in map(key_of, members) if key in world.hopes}
-    if ending := world.ending(hopes, priority_of(root)):
+    if ending := world.terminating_victims(hopes, priority_of(root)):
         return Answer(ONGOING, ending, None, waited=True)
     units = world.units(priority_of(root))
     if not units:
@@ -219,7 +219,7 @@ def preempt_pod(world: World, trial: Trial) -> Answer:
     helped = {
         host for host, refusal in trial.refusals.items() if host == hope and not refusal.unresolvable_verdict
     }
-    if ending := world.ending(helped, priority_of(pod)):
+    if ending := world.terminating_victims(helped, priority_of(pod)):
         text = "not eligible due to a terminating pod on the nominated node."
         return Answer(text, ending, None, waited=True)
     units = world.units(priority_of(pod))
@@ -241,22 +241,24 @@ def preempt_pod(world: World, trial: Trial) -> Answer:
             else:
                 reasons.extend(refusal.reasons)
     if not candidates:
-        return Answer(unavailable(len(world.hosts), reasons))
+        return Answer(unavailable_message(len(world.hosts), reasons))
     best = [each for each in candidates if each[0] == min(cost for cost, _, _ in candidates)]
-    latest = max(_start(gone) for _, _, gone in best)
-    _, name, gone = min((each for each in best if _start(each[2]) == latest), key=lambda each: each[1])
+    latest = max(_earliest_start(gone) for _, _, gone in best)
+    _, name, gone = min(
+        (each for each in best if _earliest_start(each[2]) == latest), key=lambda each: each[1]
+    )
     keys = list(_keys(gone))
     text = f"found a potential placement for pod on node {name}, preempting {len(keys)} victims"
     return Answer(text, keys, {key_of(pod): name}, waited=True)
 
 
 def _cost(world: World, units: list[Unit], gone: list[Unit]) -> tuple[int, int, int, int]:
-    broken = sum(count for unit, count in world.breaking(units) if unit in gone)
+    broken = sum(count for unit, count in world.budget_violations(units) if unit in gone)
     priorities = [unit.priority for unit in gone for _ in unit.pods]
     return (broken, max(priorities), sum(each + 2**31 for each in priorities), len(priorities))
 
 
-def _start(gone: list[Unit]) -> str:
+def _earliest_start(gone: list[Unit]) -> str:
     highest = max(unit.priority for unit in gone)
     return min(unit.start for unit in gone if unit.priority == highest)
 

@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 
 from reference.filters import Host
 from reference.forest import Tree, minimum_of
-from reference.placements import NoOneDomain, best_of, domains, most_hoped_for
-from reference.trials import Placed, Trial, beside, key_of, try_pod
+from reference.placements import NoOneDomain, best_placement, domains, most_nominated
+from reference.trials import Placed, Trial, key_of, try_pod, with_placed
 
 SUCCESS, WAIT, UNSCHEDULABLE, ERROR = "Success", "Wait", "Unschedulable", "SchedulerError"
 UNTRIED = "Untried"
@@ -97,7 +97,7 @@ def _run(
 ) -> Result:
     """Try a group on the nodes `names`; `alone` is a PodGroup that is in no tree."""
     if tree.topology_key is not None:
-        return _choose(tree, tree.topology_key, cluster, names, hopes)
+        return _try_domains(tree, tree.topology_key, cluster, names, hopes)
     result = _try(tree, cluster, names, hopes)
     return result if alone else _without_placement(result, 1)
 
@@ -117,7 +117,7 @@ def _try_members(tree: Tree, cluster: list[Host], names: list[str], hopes: dict[
     trials: list[Trial] = []
     placed: Placed = []
     for pod in tree.waiting:
-        trial = try_pod(pod, beside(cluster, placed), names, hopes.get(key_of(pod)))
+        trial = try_pod(pod, with_placed(cluster, placed), names, hopes.get(key_of(pod)))
         trials.append(trial)
         remaining -= 1
         if trial.node is not None:
@@ -139,7 +139,7 @@ def _try_children(tree: Tree, cluster: list[Host], names: list[str], hopes: dict
         if status.kind in (UNSCHEDULABLE, ERROR):
             results.append(_untried(child))
             continue
-        result = _run(child, beside(cluster, placed), names, hopes)
+        result = _run(child, with_placed(cluster, placed), names, hopes)
         results.append(result)
         if result.status.kind == ERROR:
             text = f"composite pod group evaluation failed due to child error: {result.status.form}"
@@ -157,7 +157,9 @@ def _untried(tree: Tree) -> Result:
     return Result(tree, Status(UNTRIED), children=[_untried(child) for child in tree.children])
 
 
-def _choose(tree: Tree, key: str, cluster: list[Host], names: list[str], hopes: dict[str, str]) -> Result:
+def _try_domains(
+    tree: Tree, key: str, cluster: list[Host], names: list[str], hopes: dict[str, str]
+) -> Result:
     """Try a group in every domain of its constraint, and take the best one in which it succeeds."""
     try:
         placements = domains(tree, key, cluster, names)
@@ -175,8 +177,8 @@ def _choose(tree: Tree, key: str, cluster: list[Host], names: list[str], hopes: 
     }
     if good:
         running = sum(len(leaf.running) for leaf in tree.leaves())
-        return results[best_of(good, running, cluster)]
-    return _without_placement(results[most_hoped_for(tree, placements, hopes)], len(placements))
+        return results[best_placement(good, running, cluster)]
+    return _without_placement(results[most_nominated(tree, placements, hopes)], len(placements))
 
 
 def _with_status(result: Result, status: Status) -> Result:

@@ -50,8 +50,8 @@ class Trial:
     refusals: dict[str, Refusal] = field(default_factory=dict)
 
 
-def beside(cluster: list[Host], placed: Placed) -> list[Host]:
-    """The cluster with the pods that were `placed`, too."""
+def with_placed(cluster: list[Host], placed: Placed) -> list[Host]:
+    """Return the cluster with the `placed` pods added to their hosts."""
     more: dict[str, list[Manifest]] = {}
     for pod, name in placed:
         more.setdefault(name, []).append(pod)
@@ -103,14 +103,14 @@ def try_pod(
     feasible = [host for host in hosts if host.name not in refusals]
     if not feasible:
         reasons = [reason for refusal in refusals.values() for reason in refusal.reasons]
-        return Trial(pod, None, unavailable(len(hosts), reasons), refusals)
+        return Trial(pod, None, unavailable_message(len(hosts), reasons), refusals)
     if len(feasible) == 1:
         return Trial(pod, feasible[0].name, refusals=refusals)
     scores = totals(pod, feasible, cluster)
     return Trial(pod, feasible[scores.index(max(scores))].name, refusals=refusals)
 
 
-def unavailable(nodes: int, reasons: list[str]) -> str:
+def unavailable_message(nodes: int, reasons: list[str]) -> str:
     """The histogram of reasons. Its items are sorted as strings, their counts included."""
     items = sorted(f"{count} {reason}" for reason, count in Counter(reasons).items())
     return f"0/{nodes} nodes are available: {', '.join(items)}."
@@ -121,7 +121,7 @@ def place(pods: list[Manifest], cluster: list[Host]) -> list[Trial]:
     trials: list[Trial] = []
     placed: Placed = []
     for pod in pods:
-        trial = try_pod(pod, beside(cluster, placed))
+        trial = try_pod(pod, with_placed(cluster, placed))
         trials.append(trial)
         if trial.node is not None:
             placed.append((pod, trial.node))

@@ -23,7 +23,7 @@ def unpacked(log, folder):
 
 
 @pytest.mark.parametrize("log", LOGS)
-def test_each_event_leads_to_the_same_state(log, tmp_path):
+def test_old_release_log_folds_to_the_same_state_after_each_event(log, tmp_path):
     folded = json.loads(lzma.decompress((HERE / f"{log}.states.xz").read_bytes()))
     for settings in filter(None, (each["config"]["gpu"] for each in folded)):
         if settings["order"] == "smallest":  # the default, which no event names; it is now `fair`
@@ -36,7 +36,7 @@ def test_each_event_leads_to_the_same_state(log, tmp_path):
 
 
 @pytest.mark.parametrize("log", LOGS)
-def test_replay_decides_the_same_or_names_earlier_rules(log, tmp_path, capsys):
+def test_replay_of_old_release_log_matches_or_reports_earlier_rules(log, tmp_path, capsys):
     run(["--store", unpacked(log, tmp_path), "replay", "-o", "json"])
     replayed = json.loads(capsys.readouterr().out)
     assert replayed["attempts"] if replayed["same"] else replayed["divergence"]["earlierRules"]
@@ -51,5 +51,5 @@ def test_replay_decides_the_same_or_names_earlier_rules(log, tmp_path, capsys):
         pytest.param({"pods": [{"node": "a"}, {"node": "a"}]}, 1, id="more Pods"),
     ],
 )
-def test_what_is_another_state(now, expected):
+def test_state_comparison_allows_new_fields_but_no_other_difference(now, expected):
     assert len(list(differences({"pods": [{"node": "a"}]}, now))) == expected

@@ -104,7 +104,7 @@ def by_name(value):
     return named if len(named) == len(items) else {}
 
 
-def broken(then, now, path=""):
+def breaking_changes(then, now, path=""):
     """The fields of `then` that `now` lacks or has another value in. Text with a space is wording.
 
     The items of a list that each have their own name are found by it. Remedies are advice: each must keep
@@ -116,12 +116,16 @@ def broken(then, now, path=""):
                 yield f"{path}: no remedy {old['kind']} has the fields {', '.join(old)}"
     elif isinstance(then, dict) and isinstance(now, dict):
         for name, value in then.items():
-            yield from broken(value, now[name], f"{path}.{name}") if name in now else [f"{path}.{name}: lost"]
+            yield from (
+                breaking_changes(value, now[name], f"{path}.{name}")
+                if name in now
+                else [f"{path}.{name}: lost"]
+            )
     elif by_name(then) and by_name(now):
-        yield from broken(by_name(then), by_name(now), path)
+        yield from breaking_changes(by_name(then), by_name(now), path)
     elif isinstance(then, list) and isinstance(now, list) and len(then) == len(now):
         for old, new in zip(then, now, strict=True):
-            yield from broken(old, new, f"{path}[]")
+            yield from breaking_changes(old, new, f"{path}[]")
     elif type(then) is not type(now) or (then != now and not (isinstance(then, str) and " " in then + now)):
         yield f"{path}: {then!r:.200} is now {now!r:.200}"
 
@@ -135,8 +139,8 @@ def broken(then, now, path=""):
         pytest.param({"n": [1], "text": None}, [".text: 'old words' is now None"], id="another type"),
     ],
 )
-def test_what_breaks_an_answer(now, expected):
-    assert list(broken({"n": [1], "text": "old words"}, now)) == expected
+def test_compatibility_check_flags_lost_or_changed_fields_but_not_wording(now, expected):
+    assert list(breaking_changes({"n": [1], "text": "old words"}, now)) == expected
 
 
 @pytest.mark.parametrize(
@@ -147,8 +151,11 @@ def test_what_breaks_an_answer(now, expected):
         pytest.param([{"kind": "evict", "to": 1}], 1, id="another kind"),
     ],
 )
-def test_what_breaks_a_remedy(now, expected):
-    assert len(list(broken({"wouldHelp": [{"kind": "delete", "to": 1}]}, {"wouldHelp": now}))) == expected
+def test_compatibility_check_flags_remedy_with_lost_kind_or_field(now, expected):
+    assert (
+        len(list(breaking_changes({"wouldHelp": [{"kind": "delete", "to": 1}]}, {"wouldHelp": now})))
+        == expected
+    )
 
 
 @pytest.mark.parametrize(
@@ -163,14 +170,14 @@ def test_what_breaks_a_remedy(now, expected):
         ("a, b=, *, c=, needed", False),
     ],
 )
-def test_what_breaks_a_call(now, expected):
+def test_compatibility_check_flags_signatures_that_break_old_calls(now, expected):
     assert surface.still_takes(now, "a, b=, *, c=") is expected
 
 
 # What a release offered
 
 
-def test_no_command_flag_route_field_or_metric_is_lost(sqlite_store):
+def test_no_released_command_flag_route_field_or_metric_is_removed(sqlite_store):
     api = Api(sqlite_store)
     with closing(api.clusters):
         api.post("/api/v1/nodes", node("n", gpu=1))  # a metric shows its labels only with a sample
@@ -188,7 +195,7 @@ def test_no_command_flag_route_field_or_metric_is_lost(sqlite_store):
 
 
 @each_release
-def test_no_python_name_or_argument_is_lost(release):
+def test_no_released_python_name_or_argument_is_removed(release):
     page = (REPO / "docs" / "stability.md").read_text()
     for name, then in json.loads((HERE / release / "python.json").read_text()).items():
         with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
@@ -197,14 +204,14 @@ def test_no_python_name_or_argument_is_lost(release):
         assert f"`{name.partition(':')[2].partition('.')[0]}`" in page
 
 
-def test_no_kind_of_remedy_is_lost():
+def test_no_released_remedy_kind_is_removed():
     kinds = {kind for path in HERE.glob("*/remedies.txt") for kind in path.read_text().split()}
     assert {"addNodes", "delete", "raiseQuota"} < kinds
     source = "".join(surface.remedy_sources(REPO))
     assert sorted(kind for kind in kinds if f'"{kind}"' not in source) == []
 
 
-def test_the_earlier_package_warns_and_works():
+def test_deprecated_ganger_testing_package_warns_and_still_works():
     with pytest.warns(DeprecationWarning, match="import ganger.testing"):
         reload(import_module("ganger_testing"))
     book, lines, manifests = (
@@ -220,7 +227,7 @@ def test_the_earlier_package_warns_and_works():
 
 @pytest.mark.sampled(every=2)
 @each_release
-def test_the_answers_are_the_same(ganger, release):
+def test_commands_give_compatible_json_on_stores_of_earlier_releases(ganger, release):
     unpack(release)
     found = []
     for ask, then in answers(release).items():
@@ -231,12 +238,12 @@ def test_the_answers_are_the_same(ganger, release):
         assert code == then["code"], f"{ask}: {err}"
         # Snapshots of an earlier format are not used, so they are not compared.
         corrected = {".snapshots", *CORRECTED.get((release, ask), ())}
-        differences = broken(then["json"], json.loads(out))
+        differences = breaking_changes(then["json"], json.loads(out))
         found += [f"{ask}: {each}" for each in differences if each.partition(":")[0] not in corrected]
     assert not found, "\n".join(found)
 
 
-def assert_whole(ganger, release):
+def assert_logs_intact(ganger, release):
     for name, replayed in clusters(release).items():
         assert replayed["headHash"] in ganger("--cluster", name, "log", "head").out
         assert ganger("--cluster", name, "log", "verify").code == 0
@@ -255,7 +262,7 @@ def test_a_read_only_server_does_not_upgrade_a_store(ganger, release):
 
 
 @each_release
-def test_a_store_gets_the_same_projection_before_and_after_its_upgrade(ganger, release):
+def test_old_store_has_same_report_data_before_and_after_db_upgrade(ganger, release):
     def projections():
         with closing(open_store("ganger.db", create=False, read_only=True)) as store:
             opened = [Cluster.open(store, name, clock=VirtualClock(0)) for name in clusters(release)]
@@ -270,7 +277,7 @@ def test_a_store_gets_the_same_projection_before_and_after_its_upgrade(ganger, r
     assert projections() == (folded, {True})
 
 
-def test_a_reader_of_older_tables_notices_their_upgrade(ganger):
+def test_read_only_store_raises_if_schema_is_upgraded_while_open(ganger):
     unpack("dd2e532")
     with closing(open_store("ganger.db", create=False, read_only=True)) as store:
         check_readable(store)
@@ -281,11 +288,11 @@ def test_a_reader_of_older_tables_notices_their_upgrade(ganger):
 
 @pytest.mark.sampled(every=2)
 @each_release
-def test_a_store_is_whole_and_can_be_continued(ganger, release):
+def test_old_store_verifies_upgrades_and_accepts_new_scheduling(ganger, release):
     unpack(release)
-    assert_whole(ganger, release)
+    assert_logs_intact(ganger, release)
     assert ganger("db", "upgrade").code == 0
-    assert_whole(ganger, release)
+    assert_logs_intact(ganger, release)
     assert ganger("apply", "-n", "later", "-f", str(HERE / "inputs" / "racks.yaml")).code == 0
     assert ganger("run", "--until-settled", "--virtual-time").code == 0
     assert (
@@ -299,7 +306,7 @@ def test_a_store_is_whole_and_can_be_continued(ganger, release):
 
 @each_release
 @pytest.mark.parametrize("name", ["export", "window", "redacted"])
-def test_an_exported_log_is_imported_whole(ganger, release, name):
+def test_log_exported_by_earlier_release_imports_and_verifies(ganger, release, name):
     assert ganger("log", "import", str(HERE / release / f"{name}.jsonl.zst")).code == 0
     assert (
         answers(release)[f"replay {name}.jsonl.zst -o json"]["json"]["headHash"] in ganger("log", "head").out
@@ -308,24 +315,24 @@ def test_an_exported_log_is_imported_whole(ganger, release, name):
 
 
 @pytest.mark.parametrize("release", [each for each in RELEASES if each != "dd2e532"])
-def test_a_backup_is_restored_whole(ganger, release):
+def test_backup_of_earlier_release_restores_and_verifies(ganger, release):
     assert ganger("db", "restore", str(HERE / release / "backup.zst")).code == 0
-    assert_whole(ganger, release)
+    assert_logs_intact(ganger, release)
 
 
 @pytest.mark.parametrize("release", sorted(path.parent.name for path in HERE.glob("*/schedule.db.gz")))
-def test_the_log_of_a_scheduler_is_decided_again_as_it_was(ganger, release):
+def test_scheduler_log_of_earlier_release_replays_with_the_same_result(ganger, release):
     Path("ganger.db").write_bytes(gzip.decompress((HERE / release / "schedule.db.gz").read_bytes()))
     then = json.loads((HERE / release / "schedule.json").read_text())
     assert ganger("log", "verify").code == 0
-    assert list(broken(then, json.loads(ganger("replay", "-o", "json").out))) == []
+    assert list(breaking_changes(then, json.loads(ganger("replay", "-o", "json").out))) == []
     with closing(open_store("ganger.db", create=False)) as store:
         pages = RecorderPages(store, "default")
         pages.take_over()
         assert list(Observer(Journal(pages.read())).known_keys("scheduling.volcano.sh", "PodGroup"))
 
 
-def test_a_log_of_the_first_format_is_read(ganger):
+def test_export_in_first_log_format_imports_and_answers_why(ganger):
     file = HERE / "85fcc4e" / "export.jsonl.zst"
     assert ganger("log", "import", str(file)).code == 0
     assert (HERE / "85fcc4e" / "head.txt").read_text().strip() in ganger("log", "head").out
@@ -337,7 +344,7 @@ def test_a_log_of_the_first_format_is_read(ganger):
 
 
 @pytest.mark.parametrize(("release", "cluster"), sorted(OTHER_RULES))
-def test_replay_says_that_earlier_rules_decided(ganger, release, cluster):
+def test_replay_attributes_divergence_to_rules_of_an_earlier_release(ganger, release, cluster):
     unpack(release)
     code, out, _ = ganger("--cluster", cluster, "replay")
     assert code == 1
@@ -349,7 +356,7 @@ def test_replay_says_that_earlier_rules_decided(ganger, release, cluster):
 @pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("level", ["2", "3"])
 @pytest.mark.parametrize(("release", "cluster"), sorted(OTHER_RULES))
-def test_why_tells_only_what_the_log_says_of_other_rules(ganger, release, cluster, level):
+def test_why_omits_per_node_details_if_earlier_rules_decided_differently(ganger, release, cluster, level):
     unpack(release)
     for subject in ("podgroup/train", "pod/train-0"):
         words = ("--cluster", cluster, "why", subject)
@@ -369,7 +376,7 @@ def test_why_has_details_where_earlier_rules_decided_the_same(ganger, cluster):
 
 
 @each_release
-def test_every_cluster_can_be_redacted(ganger, release):
+def test_every_cluster_of_an_old_store_can_be_exported_redacted(ganger, release):
     unpack(release)
     for name in clusters(release):
         assert ganger("--cluster", name, "log", "export", f"{name}.jsonl", "--redact").code == 0
@@ -377,7 +384,7 @@ def test_every_cluster_can_be_redacted(ganger, release):
         assert ganger("replay", f"{name}.jsonl").code == ((release, name) in OTHER_RULES)
 
 
-def test_the_script_for_the_next_release_names_what_exists() -> None:
+def test_release_fixture_script_references_only_existing_python_names() -> None:
     names = re.findall(r'own\(\s*"([\w.]+:\w+)"', (HERE / "make.py").read_text())
     assert len(names) > 5
     assert all(resolve_name(f"ganger.{name}") for name in names)

@@ -28,10 +28,10 @@ from ganger.store.files.compression import open_archive
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
-from support.objects.books import Lines, MemoryCluster, lines_of
 from support.objects.build import VIRTUAL_START_US, event_for_manifest, group, node, pod
 from support.objects.claim_users import delayed_class, disk_user, gpu_user
-from support.objects.strategies import Action, actions, books, perform
+from support.objects.memory_clusters import Lines, MemoryCluster, lines_of
+from support.objects.strategies import Action, actions, default_clusters, perform
 
 
 def gangs_in_turn() -> MemoryCluster:
@@ -56,8 +56,8 @@ def gangs_in_turn() -> MemoryCluster:
 # The same again
 
 
-@given(books(min_size=12))
-def test_a_log_decides_the_same_again(book: MemoryCluster) -> None:
+@given(default_clusters(min_size=12))
+def test_replay_of_random_log_reproduces_every_decision(book: MemoryCluster) -> None:
     source = Lines(lines_of(book))
     result = replay(source)
     assert result.divergence is None
@@ -66,8 +66,8 @@ def test_a_log_decides_the_same_again(book: MemoryCluster) -> None:
     assert result.head_hash == source.stored[-1].hash.hex()
 
 
-@given(books(min_size=8), st.lists(actions(), min_size=1, max_size=3))
-def test_an_attempt_that_was_committed_after_others_wrote_decides_the_same(
+@given(default_clusters(min_size=8), st.lists(actions(), min_size=1, max_size=3))
+def test_replay_reproduces_attempt_committed_after_concurrent_writes(
     book: MemoryCluster, meanwhile: list[Action]
 ) -> None:
     book.apply([group("extra", 2), *[pod(f"extra-{n}", cpu="500m", group="extra") for n in range(2)]])
@@ -104,7 +104,7 @@ def test_an_empty_log_replays(store: Store) -> None:
     )
 
 
-def test_progress_is_told_now_and_then(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_replay_reports_progress_at_intervals_and_at_the_end(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(replaying, "_PROGRESS_EVERY", 4)
     reached: list[int] = []
     replay(Lines(lines_of(MemoryCluster(*[node(f"n{number}") for number in range(10)]))), reached.append)
@@ -170,7 +170,7 @@ def to_another_node(payload: dict) -> None:
         ),
     ],
 )
-def test_a_changed_decision_is_found_where_it_is(
+def test_replay_reports_tampered_decision_at_its_log_position(
     kind: str, edit: Edit, recorded: bytes, decided: bytes
 ) -> None:
     source, position = tampered(with_second_node_from_the_start(), kind, edit)
@@ -189,8 +189,7 @@ def with_second_node_from_the_start() -> MemoryCluster:
     ).settle()
 
 
-def test_a_decision_at_another_time_is_found() -> None:
-    """At that time the entity still backed off."""
+def test_replay_detects_attempt_whose_time_was_moved_into_backoff() -> None:
     book = MemoryCluster(node("n", cpu="1"), group("g", 1), pod("g-0", cpu="2", group="g")).settle()
     book.apply([node("m", cpu="2")])
     book.settle()
@@ -202,7 +201,7 @@ def test_a_decision_at_another_time_is_found() -> None:
     assert (found.position, found.attempt, found.decided) == (position, position, None)
 
 
-def test_a_binding_that_is_missing_is_found_after_what_is_there() -> None:
+def test_replay_detects_a_binding_missing_from_the_end_of_the_log() -> None:
     book = MemoryCluster(
         node("n", cpu="4"), group("g", 2), *[pod(f"g-{n}", cpu="1", group="g") for n in range(2)]
     )
@@ -215,7 +214,7 @@ def test_a_binding_that_is_missing_is_found_after_what_is_there() -> None:
     assert b'"pod":"default/g-1"' in bytes(found.decided)
 
 
-def test_a_binding_too_many_is_found() -> None:
+def test_replay_detects_an_extra_binding_in_a_decision() -> None:
     book = MemoryCluster(node("n", cpu="4"), pod("a", cpu="1"), pod("x", gates=["x/y"]))
     decision = decide(book.state, book.now)
     assert decision is not None
@@ -226,7 +225,7 @@ def test_a_binding_too_many_is_found() -> None:
     assert (found.position, found.decided) == (len(book.events), None)
 
 
-def test_a_binding_without_an_attempt_is_found() -> None:
+def test_replay_detects_a_binding_without_a_scheduling_attempt() -> None:
     book = MemoryCluster(node("n", cpu="4"), pod("x", gates=["x/y"]))
     book.append(ev.PodBound(pod="default/x", uid=book.state.pods["default/x"].uid, node="n"))
     found = replay(Lines(lines_of(book))).divergence
@@ -234,7 +233,7 @@ def test_a_binding_without_an_attempt_is_found() -> None:
     assert (found.position, found.attempt, found.decided) == (3, 3, None)
 
 
-def test_an_attempt_at_what_was_not_due_is_found() -> None:
+def test_replay_detects_an_attempt_for_an_already_bound_pod() -> None:
     book = MemoryCluster(node("n"), pod("a"))
     book.cycle()
     again = ev.GroupAttempted(
@@ -270,7 +269,7 @@ def committed_late(payload: ev.Payload) -> tuple[MemoryCluster, int]:
         pytest.param(ev.SchedulerConfigured(), id="the scheduler is configured"),
     ],
 )
-def test_a_decision_that_was_too_late_to_commit_is_found(payload: ev.Payload) -> None:
+def test_replay_detects_decision_committed_after_a_conflicting_event(payload: ev.Payload) -> None:
     book, position = committed_late(payload)
     found = replay(Lines(lines_of(book))).divergence
     assert found is not None
@@ -278,12 +277,12 @@ def test_a_decision_that_was_too_late_to_commit_is_found(payload: ev.Payload) ->
     assert found.overtaken == position - 1
 
 
-def test_a_decision_that_survives_what_came_in_between_is_the_same() -> None:
+def test_replay_accepts_decision_committed_after_an_unrelated_event() -> None:
     book, _ = committed_late(event_for_manifest(node("m", cpu="8"), "Updated"))
     assert replay(Lines(lines_of(book))).same
 
 
-def test_attempts_of_another_version_are_folded_and_not_decided_again() -> None:
+def test_replay_applies_attempts_of_other_version_without_rechecking_them() -> None:
     source, _ = tampered(
         with_second_node_from_the_start(),
         "GroupAttempted",
@@ -294,7 +293,7 @@ def test_attempts_of_another_version_are_folded_and_not_decided_again() -> None:
     assert (result.attempts, result.elsewhere) == (1, 1)
 
 
-def test_attempts_of_another_version_can_be_decided_again_for_comparison() -> None:
+def test_replay_against_current_rechecks_attempts_of_other_versions() -> None:
     source, position = tampered(
         with_second_node_from_the_start(),
         "GroupAttempted",
@@ -323,7 +322,7 @@ def test_attempts_of_another_version_can_be_decided_again_for_comparison() -> No
         pytest.param("ganger 0.1.0", True, True, id="before rules had a revision"),
     ],
 )
-def test_the_rules_say_what_is_decided_again(scheduler, repeated, earlier):
+def test_replay_rechecks_attempts_of_same_or_earlier_rules_but_not_later(scheduler, repeated, earlier):
     source, _ = tampered(
         with_second_node_from_the_start(),
         "GroupAttempted",
@@ -335,14 +334,14 @@ def test_the_rules_say_what_is_decided_again(scheduler, repeated, earlier):
     assert ("Earlier rules" in str(result_lines(result))) == earlier
 
 
-def test_an_event_of_another_type_with_the_same_fields_differs():
+def test_replay_detects_event_with_same_fields_but_different_type():
     lines = lines_of(MemoryCluster(node("n"), pod("a")).decide())
     lines[-1] = lines[-1].replace(b'"type":"PodBound"', b'"type":"PodAssumed"')
     (different,) = replay(Lines(lines)).divergence.differences
     assert (different.path, different.recorded, different.decided) == ("(type)", '"PodAssumed"', '"PodBound"')
 
 
-def test_a_snapshot_that_is_not_what_the_log_folds_to_is_found(sqlite_store: Store) -> None:
+def test_replay_detects_snapshot_that_does_not_match_the_log(sqlite_store: Store) -> None:
     cluster = Cluster.open(sqlite_store, "c", clock=VirtualClock(VIRTUAL_START_US))
     cluster.apply([node("n"), pod("a")])
     snapshots = replaying.snapshots_of(cluster.log)
@@ -359,7 +358,7 @@ def test_a_snapshot_that_is_not_what_the_log_folds_to_is_found(sqlite_store: Sto
 
 
 @pytest.mark.parametrize("position", [1, 5, 9])
-def test_a_broken_chain_is_corrupt_at_its_position(position: int) -> None:
+def test_broken_hash_chain_raises_corrupt_log_at_its_position(position: int) -> None:
     source = Lines(lines_of(gangs_in_turn()))
     source.stored[position - 1] = source.stored[position - 1]._replace(hash=bytes(32))
     with pytest.raises(CorruptLog) as caught:
@@ -367,20 +366,20 @@ def test_a_broken_chain_is_corrupt_at_its_position(position: int) -> None:
     assert caught.value.position == position
 
 
-def test_an_event_that_cannot_have_happened_is_corrupt_at_its_position() -> None:
+def test_duplicate_node_creation_raises_corrupt_log_at_its_position() -> None:
     lines = lines_of(gangs_in_turn())
     again = rewritten(decode_line(lines[0]), position=3, batch=3)
     with pytest.raises(CorruptLog, match="position 3: Node n exists already"):
         replay(Lines([*lines[:2], again]))
 
 
-def test_a_gap_is_corrupt_at_its_position() -> None:
+def test_missing_event_raises_corrupt_log_at_its_position() -> None:
     lines = lines_of(gangs_in_turn())
     with pytest.raises(CorruptLog, match="position 2: the event is missing, the next one has position 3"):
         replay(Lines([lines[0], lines[2]]))
 
 
-def test_an_archive_that_is_cut_off_is_bad(sqlite_store: Store, tmp_path: Path) -> None:
+def test_truncated_archive_raises_bad_archive(sqlite_store: Store, tmp_path: Path) -> None:
     cluster = Cluster.open(sqlite_store, "c", clock=VirtualClock(VIRTUAL_START_US))
     cluster.apply([node("n"), pod("a")])
     path = tmp_path / "log.jsonl"
@@ -393,7 +392,7 @@ def test_an_archive_that_is_cut_off_is_bad(sqlite_store: Store, tmp_path: Path) 
 
 @pytest.mark.parametrize("user", [disk_user("p", "x"), gpu_user("p", "x"), pod("p", cpu="99")])
 @pytest.mark.parametrize("classes", [[], [delayed_class("disk")]])
-def test_a_log_which_ignores_claims_is_said_to_be_older(user: dict, classes: list[dict]) -> None:
+def test_divergence_on_pod_with_claims_hints_at_earlier_builds(user: dict, classes: list[dict]) -> None:
     book = MemoryCluster(node("n"), *classes, user)
     book.append(
         ev.GroupAttempted(

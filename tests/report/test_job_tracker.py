@@ -28,7 +28,7 @@ from ganger.worker.cluster import Cluster
 from support.objects import devices
 from support.objects.build import node
 from support.objects.gpu_cluster import GpuCluster, job, nodes
-from support.objects.job_objects import batch_job, made, owned
+from support.objects.job_objects import batch_job, new_job, owned
 from support.paths import TESTS
 from support.questions.creating import CREATED, spec_of, thing
 from support.running.observed import FOREIGN, RECORDINGS, added, observed, read_changes
@@ -50,7 +50,7 @@ def events_of(cluster):
     return [EVENT_READER.decode_event(each.type, each.line) for each in cluster.log.read()]
 
 
-def followed(events, cuts=()):
+def track_jobs(events, cuts=()):
     """The rows and the capacity, of a tracker that is saved and restored at each of `cuts`."""
     tracker, rows, capacity = JobTracker(None, State()), [], []
     for begin, end in zip((0, *cuts), (*cuts, len(events)), strict=True):
@@ -92,7 +92,7 @@ def complete(manifest, seconds):
     return manifest | {"status": {"startTime": CREATED, "succeeded": 4, "conditions": [ended]}}
 
 
-def watched(*changes):
+def rows_of_changes(*changes):
     """The rows of a record. A change is a time, a manifest, and "gone" if that is deleted."""
     events, pods = [ev.Event(1, BEGIN, ev.ClusterObserved(source="watch"))], set()
     for seconds, manifest, *gone in changes:
@@ -110,12 +110,12 @@ def watched(*changes):
             payload = ev.PodDeleted(key=key, uid=uid) if gone else seen
             pods.add(uid)
         events.append(ev.Event(len(events) + 1, BEGIN + seconds * SECOND, payload))
-    assert followed(events, range(len(events))) == followed(events)
-    return followed(events)[0]
+    assert track_jobs(events, range(len(events))) == track_jobs(events)
+    return track_jobs(events)[0]
 
 
-def test_a_record_of_kueue_agrees_with_what_its_kubelets_noted():
-    rows, capacity = followed(day())
+def test_job_rows_from_kueue_record_match_measured_waits_and_gpu_time():
+    rows, capacity = track_jobs(day())
     noted = list(csv.DictReader((DAY / "reclaim.csv").read_text().splitlines()))
     assert [(row.name, row.queue, row.gpus / CARD) for row in rows] == [
         (each["job"], each["team"], int(each["pods"]) * int(each["gpus"])) for each in noted
@@ -133,12 +133,12 @@ def test_a_record_of_kueue_agrees_with_what_its_kubelets_noted():
 
 @settings(max_examples=rounds(15, ci=100))
 @given(st.data())
-def test_saving_at_any_event_changes_nothing(data):
+def test_saving_and_restoring_tracker_at_any_event_gives_the_same_rows(data):
     cuts = data.draw(st.lists(st.integers(0, len(day())), max_size=12))
-    assert followed(day(), sorted(cuts)) == followed(day())
+    assert track_jobs(day(), sorted(cuts)) == track_jobs(day())
 
 
-def test_nothing_is_kept_of_jobs_that_have_ended():
+def test_saved_tracker_retains_nothing_of_finished_jobs():
     tracker = JobTracker(None, State())
     tracker.fold_events(day())
     assert (len(tracker.pop_closed_rows()[0]), tracker.open_rows()) == (5, [])
@@ -156,23 +156,23 @@ def test_nothing_is_kept_of_jobs_that_have_ended():
         ("lws/lacks-gpus.jsonl", [("serve", "default", 0)]),
     ],
 )
-def test_the_jobs_of_other_systems_are_those_of_why(tmp_path, name, expected):
+def test_tracker_finds_the_same_jobs_as_why_in_other_gang_systems(tmp_path, name, expected):
     with observed(tmp_path, read_changes(FOREIGN / name)) as cluster:
         events = events_of(cluster)
-        rows, _ = followed(events)
+        rows, _ = track_jobs(events)
         assert [(row.name, row.queue, len(row.preempted)) for row in rows] == expected
-        assert followed(events, range(0, len(events), 3))[0] == rows
+        assert track_jobs(events, range(0, len(events), 3))[0] == rows
         jobs = sorted((ref.kind, ref.name) for ref in all_jobs(cluster, cluster.state, None))
         for found in (rows, JobTracker(cluster, cluster.state).open_rows()):  # the second is as after pruning
             assert sorted((row.kind, row.name) for row in found) == jobs
 
 
-def test_a_simulated_gang_is_preempted_once_and_loses_its_time():
+def test_preempted_gang_counts_one_preemption_and_its_lost_gpu_time():
     cluster = GpuCluster(*nodes(2))
     begin = cluster.now
     cluster.submit(job("low", 8, 2, terminationGracePeriodSeconds=0)).run(100)
     cluster.submit(job("high", 8, 2, runs=50, priorityClassName="high"), job("huge", 9)).run(100)
-    (low, high, huge), capacity = followed(cluster.events)
+    (low, high, huge), capacity = track_jobs(cluster.events)
     assert (low.preempted, gpu_seconds(low.lost)) == ((begin + 100 * SECOND,), 1600)
     assert (high.ended - high.started, gpu_seconds(high.allocated)) == (50 * SECOND, 800)
     assert steps(huge, begin) == (100, 100, None, None, None)
@@ -188,7 +188,7 @@ def test_gpus_of_a_dra_driver_count_under_any_policy():
         policy="kube-scheduler",
     )
     cluster.submit(job("p", 0, resourceClaims=[{"name": "c", "resourceClaimName": "c"}]))
-    (row,), capacity = followed(cluster.events)
+    (row,), capacity = track_jobs(cluster.events)
     assert (row.gpus / CARD, [each.gpus / CARD for each in row.allocated], allocatable(capacity)) == (
         3,
         [3],
@@ -197,7 +197,7 @@ def test_gpus_of_a_dra_driver_count_under_any_policy():
 
 
 @pytest.mark.parametrize("path", sorted(TESTS.glob("releases/*/*.db.xz")), ids=lambda path: path.name)
-def test_in_the_stores_of_releases_the_gpus_in_use_are_those_of_the_state(tmp_path: Path, path: Path):
+def test_tracked_gpus_in_use_match_state_after_each_event_of_release_stores(tmp_path: Path, path: Path):
     (tmp_path / "log.db").write_bytes(lzma.decompress(path.read_bytes()))
     with closing(open_store(str(tmp_path / "log.db"), create=False)) as store:
         events = events_of(Cluster.open(store, "default", clock=VirtualClock(0)))
@@ -208,10 +208,10 @@ def test_in_the_stores_of_releases_the_gpus_in_use_are_those_of_the_state(tmp_pa
         assert held / CARD == sum(tracker.state.gpu.in_use.values())
 
 
-def test_a_job_that_its_user_suspends_waits_for_no_gpus():
+def test_time_suspended_by_user_does_not_count_as_waiting_for_gpus():
     train = batch_job(template=TEMPLATE, suspend=True)
     resumed = batch_job(template=TEMPLATE, suspend=False)
-    (row,) = watched(
+    (row,) = rows_of_changes(
         (0, train), (100, resumed), (100, pod("a", train, 100)), (130, pod("a", train, 100, 130))
     )
     assert (steps(row), gpu_seconds(row.waiting)) == ((0, 100, 130, 130, None), 60)
@@ -225,74 +225,74 @@ def test_a_job_that_its_user_suspends_waits_for_no_gpus():
         pytest.param(["limits"], 0, id="no object"),
     ],
 )
-def test_a_job_without_pods_wants_the_gpus_of_its_template(resources, gpus):
+def test_gpu_demand_of_job_without_pods_comes_from_its_template(resources, gpus):
     template = {"spec": {"containers": [{"name": "main", "resources": resources}]}}
-    (row,) = watched((0, batch_job(template=template, parallelism=3)))
+    (row,) = rows_of_changes((0, batch_job(template=template, parallelism=3)))
     assert (steps(row), row.gpus / CARD) == ((0, 0, None, None, None), gpus)
 
 
-def test_a_job_needs_its_parallelism_also_if_its_pods_come_first():
+def test_job_starts_only_at_full_parallelism_even_if_pod_is_seen_before_job():
     train = batch_job(template=TEMPLATE, parallelism=2, completions=10)
-    (row,) = watched((1, pod("a", train, 1, 1)), (5, train), (20, pod("b", train, 20, 20)))
+    (row,) = rows_of_changes((1, pod("a", train, 1, 1)), (5, train), (20, pod("b", train, 20, 20)))
     assert (steps(row), row.gpus / CARD) == ((0, 0, 20, 20, None), 4)
 
 
-def test_a_name_that_is_used_again_is_another_job():
+def test_recreated_job_with_the_same_name_gets_its_own_row():
     first = batch_job(template=TEMPLATE)
     second = deepcopy(first)
     second["metadata"] |= {"uid": "second", "creationTimestamp": time(31)}
     waits = pod("a", first, 0)
     changes = (0, first), (0, waits), (30, first, "gone"), (31, second), (32, waits, "gone")
-    rows = watched(*changes, (40, pod("b", second, 40, 40)))
+    rows = rows_of_changes(*changes, (40, pod("b", second, 40, 40)))
     assert [steps(row) for row in rows] == [(0, 0, None, None, 32), (31, 31, 40, 40, None)]
     assert [gpu_seconds(row.waiting) for row in rows] == [60, 18]
 
 
-def test_a_pod_that_was_never_seen_running_has_started():
+def test_pod_that_goes_from_pending_to_succeeded_counts_as_started():
     train = batch_job(template=TEMPLATE)
     starts, ends = pod("a", train, 0, 10, "Pending"), pod("a", train, 0, 10, "Succeeded")
-    (row,) = watched((0, train), (10, starts), (15, ends), (16, complete(train, 16)))
+    (row,) = rows_of_changes((0, train), (10, starts), (15, ends), (16, complete(train, 16)))
     assert (steps(row), gpu_seconds(row.allocated)) == ((0, 0, 10, 10, 16), 10)
 
 
 def test_a_job_of_a_cron_job_waits_from_its_own_creation():
-    nightly = made("CronJob", "nightly", schedule="@daily", jobTemplate={"spec": {"template": TEMPLATE}})
+    nightly = new_job("CronJob", "nightly", schedule="@daily", jobTemplate={"spec": {"template": TEMPLATE}})
     run = batch_job("nightly-1", by=nightly, template=TEMPLATE)
     run["metadata"]["creationTimestamp"] = time(900)
-    (row,) = watched((0, nightly), (900, run), (905, pod("a", run, 905, 905)))
+    (row,) = rows_of_changes((0, nightly), (900, run), (905, pod("a", run, 905, 905)))
     assert (row.kind, steps(row), gpu_seconds(row.waiting)) == ("Job", (900, 900, 905, 905, None), 10)
 
 
 @pytest.mark.parametrize(("pod_seen", "job_seen"), [(900, 900), (900, 901), (901, 900)])
-def test_a_pod_that_ends_in_a_gap_has_its_gpus_only_until_its_job_ends(pod_seen, job_seen):
+def test_pod_that_ends_in_record_gap_counts_gpus_only_until_job_completion(pod_seen, job_seen):
     train = batch_job(template=TEMPLATE, parallelism=2)
     runs = [(10, pod(name, train, 10, 10)) for name in "ab"]
     ends = [(pod_seen, pod(name, train, 10, 10, "Succeeded")) for name in "ab"]
     late = sorted([*ends, (job_seen, complete(train, 60))], key=lambda change: change[0])
-    (row,) = watched((0, train), *runs, *late)
+    (row,) = rows_of_changes((0, train), *runs, *late)
     assert (steps(row), gpu_seconds(row.allocated)) == ((0, 0, 10, 10, 60), 4 * 50)
 
 
-def test_a_listed_cron_job_has_no_gpus_between_its_runs(tmp_path):
-    nightly = made("CronJob", "nightly", schedule="@daily", jobTemplate={"spec": {"template": TEMPLATE}})
+def test_listed_cron_job_counts_no_gpu_time_between_its_runs(tmp_path):
+    nightly = new_job("CronJob", "nightly", schedule="@daily", jobTemplate={"spec": {"template": TEMPLATE}})
     objects = [nightly]
     for at in (0, 86_400):
         run = complete(batch_job(f"nightly-{at}", by=nightly, template=TEMPLATE), at + 60)
         objects += [run, pod(f"pod-{at}", run, at, at + 10, "Succeeded")]
     with observed(tmp_path, added(*objects), listed=True) as cluster:
-        rows, _ = followed(events_of(cluster))
+        rows, _ = track_jobs(events_of(cluster))
     assert [gpu_seconds(row.allocated) for row in rows] == [2 * 50, 2 * 50]
 
 
-def test_a_list_has_the_times_of_its_objects(tmp_path):
+def test_job_times_in_a_listed_cluster_come_from_object_timestamps(tmp_path):
     done = complete(batch_job("done", template=TEMPLATE, parallelism=2, completions=4), 300)
     lives = (0, 10), (0, 20), (100, 101), (150, 151)
     pods = [pod(f"done-{made_at}-{ran}", done, made_at, ran, "Succeeded") for made_at, ran in lives]
     emptied = complete(batch_job("emptied", template=TEMPLATE), 50)
-    serve = made("StatefulSet", "serve", replicas=2, template=TEMPLATE)
+    serve = new_job("StatefulSet", "serve", replicas=2, template=TEMPLATE)
     replicas = pod("serve-0", serve, 9000, 9005), pod("serve-1", serve, 90000, 90001)
     with observed(tmp_path, added(done, *pods, emptied, serve, *replicas), listed=True) as cluster:
-        rows, _ = followed(events_of(cluster))
+        rows, _ = track_jobs(events_of(cluster))
     assert {row.name: steps(row) for row in rows} == {
         "done": (0, 0, 20, 20, 300),
         "emptied": (0, 0, 0, 0, 50),

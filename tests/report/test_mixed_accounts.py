@@ -1,4 +1,4 @@
-"""The accounts of a record of a mixed cluster, against a tally of its own."""
+"""The report of a record of a mixed cluster matches an independent tally."""
 
 from collections import Counter
 from copy import deepcopy
@@ -12,8 +12,8 @@ from ganger.report.projection import build_projection
 from ganger.report.report import build_report
 from ganger.report.summary import summary_sentences
 from ganger.store.engine import open_store
-from support.objects.job_objects import batch_job, made, owned
-from support.objects.mixed_gpus import GPU, WAYS, job_with, supply
+from support.objects.job_objects import batch_job, new_job, owned
+from support.objects.mixed_gpus import GPU, WAYS, job_with, node_objects
 from support.questions.creating import CREATED, spec_of, thing
 from support.running.advising import Advising
 from support.running.observed import added, observed
@@ -57,7 +57,7 @@ class Record(Advising):
 
 
 def _node(way="whole", ready=None, labels=(), **spec):
-    node = supply(way)[0] | {"spec": spec}
+    node = node_objects(way)[0] | {"spec": spec}
     node["metadata"]["labels"] |= dict(labels)
     node["status"]["conditions"] = [] if ready is None else [{"type": "Ready", **ready}]
     return node
@@ -71,11 +71,11 @@ def _pod(name, by, phase="Running", **status):
 
 @settings(max_examples=rounds(15, ci=100), deadline=None)
 @given(st.lists(st.tuples(st.sampled_from(sorted(WAYS)), st.integers(0, 4)), min_size=1, max_size=10))
-def test_gpu_hours_are_those_of_a_tally_and_never_exceed_the_allocatable_ones(tmp_path_factory, turns):
+def test_gpu_hours_match_an_independent_tally_and_never_exceed_allocatable(tmp_path_factory, turns):
     """In each hour a Job starts on a node, if its Pods fit, or else the oldest Pod of that node goes."""
     store = open_store(str(tmp_path_factory.mktemp("record") / "a.db"), create=True, durable=False)
     ways = sorted({way for way, _ in turns})
-    record = Record(store, *(each for way in ways for each in supply(way)))
+    record = Record(store, *(each for way in ways for each in node_objects(way)))
     running, tally = {way: {} for way in ways}, Counter[str]()
     for number, (way, count) in enumerate(turns):
         jobs, how = running[way], WAYS[way]
@@ -95,14 +95,14 @@ def test_gpu_hours_are_those_of_a_tally_and_never_exceed_the_allocatable_ones(tm
     assert not report.notes
 
 
-def test_a_claim_is_divided_among_the_jobs_that_share_it(sqlite_store):
+def test_gpu_hours_of_a_shared_claim_are_split_among_its_jobs(sqlite_store):
     first, second = (job_with("shared-claim", name, 1, "Running") for name in ("a", "b"))
     second[-1]["spec"]["resourceClaims"] = first[-1]["spec"]["resourceClaims"]
-    record = Record(sqlite_store, *supply("shared-claim"), *first).after(1).put(*second).after(1)
+    record = Record(sqlite_store, *node_objects("shared-claim"), *first).after(1).put(*second).after(1)
     assert [(each.name, each.gpu_hours) for each in record.report().groups] == [("a", 3), ("b", 1)]
 
 
-def test_the_reservation_pod_of_kai_has_no_gpus_and_a_tenant_cannot_pass_for_it(sqlite_store):
+def test_kai_reservation_pod_counts_no_gpu_hours_only_in_kai_namespace(sqlite_store):
     def reserving(namespace):
         pod = thing(
             "Pod", "gpu-reservation-x", namespace=namespace, spec=TEMPLATE["spec"] | {"nodeName": "whole"}
@@ -117,21 +117,23 @@ def test_the_reservation_pod_of_kai_has_no_gpus_and_a_tenant_cannot_pass_for_it(
     }
 
 
-def test_pods_count_as_slices_from_when_their_node_says_so(sqlite_store):
+def test_gpus_count_as_time_slices_once_node_gets_the_replicas_label(sqlite_store):
     record = Record(sqlite_store, _node(), *job_with("whole", "a", 4, *["Running"] * 4)).after(1)
     hours = record.put(_node(labels={f"{GPU}.replicas": "4"})).after(1).report().gpu_hours
     assert (hours.allocated, hours.allocatable) == (8 + 2, 8 + 2)
 
 
-def test_a_resource_of_unknown_share_is_named(sqlite_store):
+def test_report_notes_a_gpu_resource_whose_share_of_a_card_is_unknown(sqlite_store):
     node = _node()
     node["status"]["allocatable"]["volcano.sh/vgpu-number"] = "10"
     (note,) = Record(sqlite_store, node).after(1).report().notes
     assert "cannot tell what share of a card is behind volcano.sh/vgpu-number" in note
 
 
-def test_gpus_of_nodes_that_are_down_are_not_idle(sqlite_store):
-    record = Record(sqlite_store, _node(), *supply("mig"), *job_with("whole", "a", 1, "Unbound")).after(1)
+def test_gpus_of_cordoned_or_not_ready_nodes_do_not_count_as_idle(sqlite_store):
+    record = Record(sqlite_store, _node(), *node_objects("mig"), *job_with("whole", "a", 1, "Unbound")).after(
+        1
+    )
     record.put(_node(unschedulable=True)).after(2).put(_node(ready={"status": "Unknown"})).after(4)
     report = record.report()
     hours = report.gpu_hours
@@ -142,7 +144,7 @@ def test_gpus_of_nodes_that_are_down_are_not_idle(sqlite_store):
     )
 
 
-def test_a_listed_node_was_ready_until_its_condition_changed(tmp_path):
+def test_listed_node_counts_as_ready_until_its_last_transition_time(tmp_path):
     at = [rfc3339(parse_rfc3339(CREATED) + hours * HOUR) for hours in (1, 3)]
     late = thing("Namespace", "late", namespace="")
     late["metadata"]["creationTimestamp"] = at[1]
@@ -152,9 +154,11 @@ def test_a_listed_node_was_ready_until_its_condition_changed(tmp_path):
     assert (hours.idle_while_jobs_waited, hours.on_nodes_not_ready) == pytest.approx((2, 16), abs=0.01)
 
 
-def test_gpu_hours_go_to_each_model_and_the_wait_to_the_first(sqlite_store):
+def test_report_by_gpu_model_splits_hours_and_gives_wait_to_first_model(sqlite_store):
     (job, first), (_, second) = (job_with(way, "a", 1, "Running") for way in ("time-slices", "mig-single"))
-    record = Record(sqlite_store, *supply("time-slices"), *supply("mig-single"), _node(), job).after(1)
+    record = Record(
+        sqlite_store, *node_objects("time-slices"), *node_objects("mig-single"), _node(), job
+    ).after(1)
     record.put(first).after(4).put(first, gone=True).put(second).after(7)
     found = [
         (each.name, each.gpu_hours, each.allocatable_gpu_hours, each.wait_seconds.max)
@@ -163,7 +167,7 @@ def test_gpu_hours_go_to_each_model_and_the_wait_to_the_first(sqlite_store):
     assert found == [("A100-SXM4-80GB", 3, 36, 0), ("T4", 1, 24, 3600), ("(unknown)", 0, 96, 0)]
 
 
-def test_a_label_is_that_of_the_job_else_of_its_pods_else_of_its_namespace(sqlite_store):
+def test_report_by_label_takes_label_from_job_then_pods_then_namespace(sqlite_store):
     def labelled(manifest, **labels):
         manifest["metadata"]["labels"] = manifest["metadata"].get("labels", {}) | labels
         return manifest
@@ -193,7 +197,7 @@ def test_a_changed_label_does_not_move_the_hours_of_a_job_that_has_run(sqlite_st
     assert {each.name: (each.jobs, each.gpu_hours) for each in groups} == {"old": (2, 8), "new": (1, 0)}
 
 
-def test_a_listed_job_whose_pods_are_gone_is_named_in_a_note(tmp_path):
+def test_report_notes_missing_gpu_hours_of_finished_job_without_pods(tmp_path):
     (job,) = job_with("whole", "a", 1)
     complete = {"type": "Complete", "status": "True", "lastTransitionTime": CREATED}
     job["status"] = {
@@ -206,17 +210,20 @@ def test_a_listed_job_whose_pods_are_gone_is_named_in_a_note(tmp_path):
         assert "The GPU-hours of 1 job are missing" in build_report(build_projection(cluster)).notes[-1]
 
 
-def test_a_listed_service_waits_from_its_oldest_pod(sqlite_store):
-    record, service = Record(sqlite_store, _node()), made("StatefulSet", "nb", replicas=1, template=TEMPLATE)
+def test_wait_of_a_listed_stateful_set_begins_with_its_oldest_pod(sqlite_store):
+    record, service = (
+        Record(sqlite_store, _node()),
+        new_job("StatefulSet", "nb", replicas=1, template=TEMPLATE),
+    )
     service["metadata"]["creationTimestamp"] = record.time(0)
     record.after(0.25).write([{"type": "ADDED", "object": service}])
     (row,) = record.put(_pod("nb-0", service)).after(1).report().groups
     assert (row.created, row.wait_seconds.max) == (record.time(0.25), 0)
 
 
-def test_each_start_of_a_service_from_zero_is_a_row(sqlite_store):
+def test_each_scale_up_of_stateful_set_from_zero_gets_its_own_report_row(sqlite_store):
     def scaled(replicas):
-        return made("StatefulSet", "notebook", replicas=replicas, template=TEMPLATE)
+        return new_job("StatefulSet", "notebook", replicas=replicas, template=TEMPLATE)
 
     runs, waits = _pod("notebook-0", scaled(1)), _pod("notebook-0", scaled(1), None)
     record = Record(sqlite_store, _node(), scaled(0)).after(1)
@@ -231,8 +238,8 @@ def test_each_start_of_a_service_from_zero_is_a_row(sqlite_store):
     ]
 
 
-def test_a_service_that_runs_in_part_is_not_before_its_start(sqlite_store):
-    serve = made("StatefulSet", "serve", replicas=2, template=TEMPLATE)
+def test_partly_running_stateful_set_hours_do_not_count_as_before_start(sqlite_store):
+    serve = new_job("StatefulSet", "serve", replicas=2, template=TEMPLATE)
     record = Record(sqlite_store, _node(), serve, _pod("a", serve, "Pending"), _pod("b", serve, None)).after(
         1
     )
@@ -241,28 +248,28 @@ def test_a_service_that_runs_in_part_is_not_before_its_start(sqlite_store):
     assert report.total.not_started == 1
 
 
-def _ended(at, **state):
+def _terminated_statuses(at, **state):
     return [{"name": "main", "state": {"terminated": {"exitCode": 0, "finishedAt": at, **state}}}]
 
 
-def test_a_pod_that_the_log_sees_late_has_its_own_times(sqlite_store):
+def test_pod_observed_late_is_accounted_by_its_status_timestamps(sqlite_store):
     job = batch_job(template=TEMPLATE, completions=5)
     record = Record(sqlite_store, _node(), job, _pod("a", job, None)).after(9)
     scheduled = {"type": "PodScheduled", "status": "True", "lastTransitionTime": record.time(1)}
     status = {
         "startTime": record.time(2),
         "conditions": [scheduled],
-        "containerStatuses": _ended(record.time(4)),
+        "containerStatuses": _terminated_statuses(record.time(4)),
     }
     (row,) = record.put(_pod("a", job, "Succeeded", **status)).report().groups
     assert (row.gpu_hours, row.wait_hours.scheduling, row.wait_hours.startup) == (6, 1, 1)
 
 
 @pytest.mark.parametrize("time", [None, "soon", 7])
-def test_a_pod_without_a_readable_end_ends_when_the_log_sees_it(sqlite_store, time):
+def test_pod_without_valid_finish_time_ends_at_its_observation_time(sqlite_store, time):
     job = batch_job(template=TEMPLATE, completions=5)
     record = Record(sqlite_store, _node(), job, _pod("a", job)).after(3)
-    record.put(_pod("a", job, "Succeeded", containerStatuses=_ended(time))).after(1)
+    record.put(_pod("a", job, "Succeeded", containerStatuses=_terminated_statuses(time))).after(1)
     assert record.report().gpu_hours.allocated == 6
 
 
@@ -274,10 +281,10 @@ def test_a_pod_without_a_readable_end_ends_when_the_log_sees_it(sqlite_store, ti
             {"containerStatuses": [{"name": "main", "state": {"waiting": {"reason": "PodInitializing"}}}]},
             False,
         ),
-        ({"containerStatuses": _ended(CREATED, startedAt=CREATED)}, True),
+        ({"containerStatuses": _terminated_statuses(CREATED, startedAt=CREATED)}, True),
     ],
 )
-def test_a_failed_pod_has_run_only_if_a_main_container_began(sqlite_store, status, has_started):
+def test_failed_pod_counts_as_started_only_if_a_main_container_ran(sqlite_store, status, has_started):
     job = batch_job(template=TEMPLATE)
     record = Record(sqlite_store, _node(), job, _pod("a", job, "Failed", **status)).after(1)
     (row,) = record.report().groups

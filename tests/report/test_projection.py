@@ -56,17 +56,17 @@ def events_of(log):
     return (EVENT_READER.decode_event(each.type, each.line) for each in log.read())
 
 
-def opened(log, now=0):
+def open_cluster(log, now=0):
     return Cluster.open(log.store, log.stream, clock=VirtualClock(now))
 
 
-def filled(store, batches):
+def filled_log(store, batches):
     log = EventLog(store, "default")
     log.append_all(batches)
     return log
 
 
-def assert_as_folded(cluster):
+def assert_equals_full_fold(cluster):
     tracker = JobTracker(cluster, first_state(cluster.log))
     tracker.fold_events(events_of(cluster.log))
     closed, capacity = tracker.pop_closed_rows()
@@ -76,41 +76,43 @@ def assert_as_folded(cluster):
     return found
 
 
-def kept(log):
+def load_cache(log):
     return ReportCache(log, begins=log.begins_after(), format=projection.FORMAT).load()
 
 
-def run(store, statement):
+def execute_sql(store, statement):
     with store.writing() as connection:
         return connection.exec_driver_sql(statement).rowcount
 
 
 @settings(max_examples=rounds(3, ci=100))
 @given(data=st.data())
-def test_a_projection_that_is_kept_equals_one_that_is_folded(new_log, batches, data):
+def test_cached_projection_equals_full_fold_after_appends_and_prunes(new_log, batches, data):
     log, done = new_log(), 0
     for cut in [*sorted(data.draw(st.sets(st.integers(1, len(batches) - 1), max_size=3))), len(batches)]:
         log.append_all(batches[done:cut])
-        cluster, done = opened(log), cut
+        cluster, done = open_cluster(log), cut
         if data.draw(st.booleans()):
             prune(cluster, data.draw(st.integers(0, cluster.position)))
-        whole = assert_as_folded(cluster)
-        assert kept(log).position == cluster.position
+        whole = assert_equals_full_fold(cluster)
+        assert load_cache(log).position == cluster.position
         since = data.draw(st.sampled_from(batches[:cut])).at
         part = build_projection(cluster, since)._replace(notes=whole.notes)
         assert build_report(part, since=since, by="job") == build_report(whole, since=since, by="job")
 
 
-def test_only_new_events_are_folded_and_old_jobs_are_not_read(sqlite_store, batches, monkeypatch):
-    log = filled(sqlite_store, batches[:-1])
-    build_projection(opened(log))
+def test_cached_projection_folds_only_new_events_and_skips_old_jobs(sqlite_store, batches, monkeypatch):
+    log = filled_log(sqlite_store, batches[:-1])
+    build_projection(open_cluster(log))
     log.append_all(batches[-1:])
     monkeypatch.setattr(projection, "first_state", None)
-    assert len(build_projection(opened(log), batches[-1].at).jobs) < len(assert_as_folded(opened(log)).jobs)
+    assert len(build_projection(open_cluster(log), batches[-1].at).jobs) < len(
+        assert_equals_full_fold(open_cluster(log)).jobs
+    )
 
 
-def test_a_cache_that_is_not_valid_is_built_again(store, batches):
-    cluster = opened(filled(store, batches[: len(batches) // 2]))
+def test_corrupted_report_cache_is_rejected_and_rebuilt(store, batches):
+    cluster = open_cluster(filled_log(store, batches[: len(batches) // 2]))
     expected = build_projection(cluster)
     for damage in (
         "UPDATE report_jobs SET body = (SELECT body FROM report_jobs WHERE number = 1)",
@@ -121,27 +123,29 @@ def test_a_cache_that_is_not_valid_is_built_again(store, batches):
         "UPDATE report_checkpoints SET format = format + 1",
         "DELETE FROM report_checkpoints",
     ):
-        assert run(store, damage)
-        assert kept(cluster.log) is None, damage
+        assert execute_sql(store, damage)
+        assert load_cache(cluster.log) is None, damage
         assert build_projection(cluster) == expected
-        assert kept(cluster.log).position == cluster.position
+        assert load_cache(cluster.log).position == cluster.position
 
 
 def test_a_cache_that_cannot_be_decoded_is_built_again(sqlite_store, batches):
-    log = filled(sqlite_store, batches)
+    log = filled_log(sqlite_store, batches)
     assert ReportCache(log, begins=0, format=projection.FORMAT).save(*log.head()[:2], b"?", [(1, b"?")])
-    assert assert_as_folded(opened(log)) == assert_as_folded(opened(log))
-    assert b"?" not in kept(log).jobs
+    assert assert_equals_full_fold(open_cluster(log)) == assert_equals_full_fold(open_cluster(log))
+    assert b"?" not in load_cache(log).jobs
 
 
 def test_the_cache_of_another_log_is_not_used(sqlite_store, batches):
-    build_projection(opened(filled(sqlite_store, batches)))
+    build_projection(open_cluster(filled_log(sqlite_store, batches)))
     other = EventLog(sqlite_store, "other")
     other.append_all([replace(each, at=each.at + SECOND) for each in batches])
     for table in ("report_jobs", "report_checkpoints"):
-        run(sqlite_store, f"UPDATE {table} SET stream_id = (SELECT id FROM streams WHERE name = 'other')")
-    assert kept(other) is None
-    assert_as_folded(opened(other))
+        execute_sql(
+            sqlite_store, f"UPDATE {table} SET stream_id = (SELECT id FROM streams WHERE name = 'other')"
+        )
+    assert load_cache(other) is None
+    assert_equals_full_fold(open_cluster(other))
 
 
 KILLED = """
@@ -164,48 +168,48 @@ projection.projection_of(Cluster.open(store, "default", clock=VirtualClock(0)))
 
 
 @pytest.mark.slow
-def test_a_build_that_is_killed_goes_on_from_its_checkpoint(location, store, batches):
-    log = filled(store, batches)
+def test_killed_cache_build_resumes_from_its_checkpoint(location, store, batches):
+    log = filled_log(store, batches)
     assert subprocess.run([*python(), "-c", KILLED, location], check=False).returncode == -signal.SIGKILL
-    assert kept(log).position == 270
-    assert_as_folded(opened(log))
+    assert load_cache(log).position == 270
+    assert_equals_full_fold(open_cluster(log))
 
 
 @pytest.mark.parametrize(
     "other", [build_projection, lambda cluster: prune(cluster, 300)], ids=["report", "prune"]
 )
-def test_another_process_gets_in_between_two_checkpoints(store, batches, monkeypatch, other):
-    log, save = filled(store, batches), ReportCache.save
+def test_concurrent_report_or_prune_leaves_projection_and_cache_correct(store, batches, monkeypatch, other):
+    log, save = filled_log(store, batches), ReportCache.save
 
     def overtaken(cache, position, *rest):
         if position == 180:
             monkeypatch.setattr(ReportCache, "save", save)
-            other(opened(log))
+            other(open_cluster(log))
         return save(cache, position, *rest)
 
     monkeypatch.setattr(ReportCache, "save", overtaken)
-    assert build_projection(opened(log)) == assert_as_folded(opened(log))
-    assert kept(log).position == log.head().position
+    assert build_projection(open_cluster(log)) == assert_equals_full_fold(open_cluster(log))
+    assert load_cache(log).position == log.head().position
 
 
-def test_a_role_that_cannot_write_folds_what_the_cache_lacks(postgres_url, postgres_store, batches):
-    log = filled(postgres_store, batches[:40])
-    build_projection(opened(log))
-    before = kept(log)
+def test_read_only_role_gets_full_projection_without_updating_cache(postgres_url, postgres_store, batches):
+    log = filled_log(postgres_store, batches[:40])
+    build_projection(open_cluster(log))
+    before = load_cache(log)
     log.append_all(batches[40:])
     standby = f"{postgres_url}&options=-c%20default_transaction_read_only%3Don"
     with closing(open_store(standby, create=False)) as store:
-        assert_as_folded(cluster := opened(EventLog(store, "default")))
+        assert_equals_full_fold(cluster := open_cluster(EventLog(store, "default")))
     assert [note.partition(":")[0] for note in cluster.notes] == ["the cache of reports was not saved"]
-    assert kept(log) == before
+    assert load_cache(log) == before
 
 
-def test_an_imported_record_ends_with_its_last_event_and_tells_what_it_lacks(sqlite_store, batches):
-    log = filled(sqlite_store, batches)
-    cluster = opened(log, now=log.head().at + 9_999 * SECOND)
+def test_imported_record_ends_at_last_event_and_notes_pruning_and_gaps(sqlite_store, batches):
+    log = filled_log(sqlite_store, batches)
+    cluster = open_cluster(log, now=log.head().at + 9_999 * SECOND)
     build_projection(cluster)
     prune(cluster, 300)
-    assert run(sqlite_store, "DELETE FROM report_jobs") == 0
+    assert execute_sql(sqlite_store, "DELETE FROM report_jobs") == 0
     found = build_projection(cluster)
     assert (found.begin, found.end) == (log.head_before_start().at, log.head().at)
     assert found.notes == (
@@ -223,29 +227,29 @@ def test_an_imported_record_ends_with_its_last_event_and_tells_what_it_lacks(sql
 def test_a_record_ends_with_the_last_heartbeat_of_a_recorder_that_is_gone(
     sqlite_store, batches, silent_s, lasts_s, notes
 ):
-    log, last = filled(sqlite_store, batches), batches[-1].at
-    run(sqlite_store, f"INSERT INTO recorder_pages VALUES (1, 1, 1, {last + 5 * SECOND}, x'')")
-    found = build_projection(opened(log, now=last + (5 + silent_s) * SECOND), last)
+    log, last = filled_log(sqlite_store, batches), batches[-1].at
+    execute_sql(sqlite_store, f"INSERT INTO recorder_pages VALUES (1, 1, 1, {last + 5 * SECOND}, x'')")
+    found = build_projection(open_cluster(log, now=last + (5 + silent_s) * SECOND), last)
     assert (found.end, len(found.notes)) == (last + lasts_s * SECOND, notes)
 
 
 @pytest.mark.parametrize(("early_us", "notes"), [(200, 0), (SECOND, 1)])
-def test_a_gap_that_begins_where_the_report_ends_is_no_news(sqlite_store, batches, early_us, notes):
+def test_recording_gap_that_begins_at_report_end_adds_no_note(sqlite_store, batches, early_us, notes):
     end = batches[-1].at + 5 * SECOND
     stopped = draft_event(NotWatched(cause="stopped", kinds=("pods",), since=end - early_us), actor="a")
-    log = filled(sqlite_store, [*batches, EventBatch(drafts=[stopped], at=end)])
-    found = build_projection(opened(log, now=end + 99 * SECOND), batches[-1].at)
+    log = filled_log(sqlite_store, [*batches, EventBatch(drafts=[stopped], at=end)])
+    found = build_projection(open_cluster(log, now=end + 99 * SECOND), batches[-1].at)
     assert (found.end, len(found.notes)) == (end, notes)
 
 
 def test_a_timeline_names_the_gaps_of_its_record(sqlite_store, batches):
-    cluster = opened(filled(sqlite_store, batches), now=batches[-1].at)
+    cluster = open_cluster(filled_log(sqlite_store, batches), now=batches[-1].at)
     *gaps, effect = build_timeline(cluster).notes
     assert gaps == [each for each in build_projection(cluster).notes if "gap" in each]
     assert "only from its end on" in effect
 
 
-def test_a_saved_cluster_begins_with_its_oldest_job():
+def test_projection_of_cluster_dump_begins_at_its_oldest_job():
     with open_observed(ObservedCluster(files=(REPO / "examples/clusters/native.json",))) as cluster:
         found = build_projection(cluster)
     assert found.begin == found.jobs[0].created < found.end == cluster.state.at
@@ -253,9 +257,9 @@ def test_a_saved_cluster_begins_with_its_oldest_job():
 
 
 @pytest.mark.parametrize(("silent_us", "lasts_us"), [(DAY, DAY), (DAY + 1, 0)])
-def test_a_simulation_that_is_over_ends_with_its_last_event(sqlite_store, silent_us, lasts_us):
-    log = filled(
+def test_projection_of_simulation_idle_over_a_day_ends_at_last_event(sqlite_store, silent_us, lasts_us):
+    log = filled_log(
         sqlite_store, [EventBatch(drafts=[draft_event(SchedulerConfigured(), actor="a")], at=SECOND)]
     )
     last = log.head().at
-    assert build_projection(opened(log, now=last + silent_us)).end == last + lasts_us
+    assert build_projection(open_cluster(log, now=last + silent_us)).end == last + lasts_us

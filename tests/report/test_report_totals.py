@@ -45,7 +45,7 @@ DAY = Projection(
 )
 
 
-def test_a_day_by_hand():
+def test_report_totals_and_summary_match_hand_computed_example():
     report = build_report(DAY)
     # `second` waits for 3 hours beside 2 free GPUs, and `waits` for 1 hour with its 2 beside 8.
     assert astuple(report.gpu_hours) == (9 * 8 + 16, 24 + 48, 6 + 2, 6 + 8, 24, 0, 0)
@@ -69,13 +69,13 @@ def test_a_day_by_hand():
     ]
 
 
-def test_a_window_has_the_whole_waits_of_its_jobs_and_a_part_of_older_gpu_hours():
+def test_window_counts_whole_waits_of_new_jobs_but_clips_gpu_hours():
     groups = build_report(DAY, since=H, until=2 * H, by="job").groups
     found = [(each.name, each.jobs, each.gpu_hours, each.wait_seconds.max, each.queue) for each in groups]
     assert found == [("first", 0, 6, 0, None), ("second", 1, 0, 4 * 3600, "q")]
 
 
-def test_percentiles_of_the_waits_of_1_to_100_seconds():
+def test_wait_mean_and_percentiles_are_exact_for_1_to_100_seconds():
     waits = [(each * 37 % 100 + 1) * SECOND for each in range(100)]
     jobs = [JobRow(str(wait), "Job", "a", "x", "", 1, 0, wait, wait, wait) for wait in waits]
     assert astuple(build_report(Projection(0, H, jobs, [])).total.wait_seconds) == (50.5, 50, 95, 100)
@@ -83,7 +83,7 @@ def test_percentiles_of_the_waits_of_1_to_100_seconds():
     assert summarize_waits([(each * SECOND, 1) for each in range(1, 11)]).p95 == 10
 
 
-def test_the_edges_of_sizes():
+def test_size_of_maps_boundary_gpu_counts_to_their_size_buckets():
     assert [
         size_bucket(int(each * CARD)) for each in (0, 0.5, 1, 2, 4, 5, 8, 9, 32, 33)
     ] == "0 1 1 2-4 2-4 5-8 5-8 9-32 9-32 33+".split()
@@ -99,7 +99,7 @@ def test_the_edges_of_sizes():
         (9, 12, 8, "so a part of the window is missing."),
     ],
 )
-def test_a_window_that_the_source_lacks(since, until, allocated, ending):
+def test_empty_or_out_of_range_window_adds_a_note_to_the_report(since, until, allocated, ending):
     report = build_report(DAY, since=since and since * H, until=until and until * H)
     (note,) = report.notes
     assert (report.gpu_hours.allocated, note[-len(ending) :]) == (allocated, ending)
@@ -131,7 +131,7 @@ def _sums(group):
 
 @settings(max_examples=rounds(60, ci=100))
 @given(_projections(), st.sampled_from(GROUPINGS), st.integers(0, 22))
-def test_groups_and_adjacent_windows_add_up(projection, by, cut):
+def test_groups_and_adjacent_windows_sum_to_the_report_total(projection, by, cut):
     reports = [
         build_report(projection, by=by, **edge) for edge in ({}, {"until": cut * H}, {"since": cut * H})
     ]
@@ -144,7 +144,7 @@ def test_groups_and_adjacent_windows_add_up(projection, by, cut):
 
 @settings(max_examples=rounds(60, ci=100))
 @given(_projections(), st.sampled_from(["a", "ab"]))
-def test_gpu_hours_are_those_counted_hour_by_hour(projection, shown):
+def test_gpu_hours_equal_a_naive_hour_by_hour_count(projection, shown):
     def gpus(jobs, field, at):
         periods = (each for job in jobs for each in getattr(job, field))
         return sum(each.gpus for each in periods if each.begin <= at and (each.end is None or at < each.end))

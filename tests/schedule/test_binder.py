@@ -31,7 +31,7 @@ def pass_barrier(world, size=2):
 
 
 @ALL_KINDS
-def test_only_the_watch_completes_a_binding(world, add):
+def test_pod_stays_assumed_until_the_watch_confirms_its_binding(world, add):
     add(world, "g", 3)
     world.run(2)
     world.server.serve_all()
@@ -45,7 +45,7 @@ def test_only_the_watch_completes_a_binding(world, add):
 
 
 @ALL_KINDS
-def test_one_refused_member_leaves_its_gang_unbound_and_stops_no_other(world, add):
+def test_one_denied_binding_leaves_whole_gang_unbound_but_others_bind(world, add):
     add(world, "g", 3, priority=9)
     world.add_gang("other", 1)
     world.server.denied.add(refused := sorted(world.server.pods())[1])
@@ -71,7 +71,7 @@ def test_a_gang_that_loses_a_member_before_the_barrier_is_not_bound(world, add, 
 
 
 @ALL_KINDS
-def test_what_was_committed_before_a_crash_is_bound(world, add):
+def test_pods_assumed_before_a_crash_are_bound_after_restart(world, add):
     add(world, "g", 3)
     world.watch()
     world.decide()
@@ -81,7 +81,7 @@ def test_what_was_committed_before_a_crash_is_bound(world, add):
     assert (len(world.facts(BindingCompleted)), world.facts(BindingFailed)) == (3, [])
 
 
-def test_a_gang_waits_for_the_claims_of_each_member(world):
+def test_gang_waits_for_one_members_claims_and_fails_if_they_are_refused(world):
     world.readiness["ns/g-1"] = ClaimsAwaited("a volume")
     world.add_gang("g", 2)
     world.run()
@@ -99,7 +99,7 @@ def test_a_gang_waits_for_the_claims_of_each_member(world):
         (lambda world: world.add_pod("p", {"nodeName": "n", "schedulerName": "x"}), "Insufficient cpu"),
     ],
 )
-def test_the_node_is_checked_once_more_after_the_dry_run(world, change, said):
+def test_binding_fails_if_node_no_longer_fits_after_the_dry_run(world, change, said):
     world.add_gang("g", 3)
     world.turn()
     change(world)
@@ -109,14 +109,14 @@ def test_the_node_is_checked_once_more_after_the_dry_run(world, change, said):
 
 
 @pytest.mark.parametrize("arrives", [False, True])
-def test_a_binding_without_an_answer_is_repeated(world, arrives):
+def test_binding_request_without_response_is_retried_and_completes(world, arrives):
     pass_barrier(world)
     world.server.fail(0, no_answer("lost"), arrives_later=arrives)
     world.run(seconds=1)
     assert (len(world.facts(BindingCompleted)), world.facts(BindingFailed)) == (2, [])
 
 
-def test_a_changed_resource_version_is_no_refusal(world):
+def test_binding_completes_although_pod_resource_version_changed(world):
     pass_barrier(world)
     world.server.edit("Pod", "ns/g-0", "metadata", annotations={"a": "b"})
     world.run()
@@ -134,7 +134,7 @@ def test_a_webhook_that_always_refuses_fails_the_gang(world, code):
     assert [each.message.endswith("says a webhook") for each in world.facts(BindingFailed)] == [True]
 
 
-def test_server_errors_end_a_binding_only_after_a_minute(world):
+def test_binding_fails_only_after_a_minute_of_http_500_errors(world):
     pass_barrier(world, size=1)
     began = world.clock.now()
     while not world.facts(BindingFailed) and world.clock.now() < began + 99_000_000:
@@ -144,7 +144,7 @@ def test_server_errors_end_a_binding_only_after_a_minute(world):
     assert 60_000_000 <= world.clock.now() - began < 99_000_000
 
 
-def test_a_binding_that_waits_in_its_lane_is_taken_back_if_the_node_is_cordoned(world):
+def test_throttled_binding_is_cancelled_if_its_node_is_cordoned(world):
     pass_barrier(world)
     world.server.fail(0, refusal(429, "wait"))
     world.turn()
@@ -154,7 +154,7 @@ def test_a_binding_that_waits_in_its_lane_is_taken_back_if_the_node_is_cordoned(
     assert not world.server.bindings
 
 
-def test_a_late_binding_of_a_pod_that_was_given_up_fails(world):
+def test_delayed_request_of_an_abandoned_binding_gets_409_conflict(world):
     pass_barrier(world)
     late, world.server.requests = world.server.requests, []
     world.restart()
@@ -176,7 +176,7 @@ def test_a_member_that_is_refused_after_the_barrier_is_bound_later(world):
     assert len(world.server.nodes_of_pods()) == 2
 
 
-def preempt(world):
+def commit_evictions(world):
     """The eviction of three Pods is committed, and nothing was sent."""
     for name in "abc":
         world.add_pod(name)
@@ -189,7 +189,7 @@ def preempt(world):
 
 @pytest.mark.parametrize("turns_before_the_crash", range(5))
 def test_victims_are_marked_and_deleted_also_after_a_crash(world, turns_before_the_crash):
-    preempt(world)
+    commit_evictions(world)
     world.run(turns_before_the_crash)
     world.server.requests.clear()
     world.restart()
@@ -203,7 +203,7 @@ def test_victims_are_marked_and_deleted_also_after_a_crash(world, turns_before_t
 
 @pytest.mark.parametrize("gone", [1, 3])
 def test_victims_are_spared_if_the_preemptor_cannot_start_any_more(world, gone):
-    preempt(world)
+    commit_evictions(world)
     world.run(3)
     late, world.server.requests = world.server.requests, []
     assert [request.method for request, _ in late] == ["DELETE"] * 3
@@ -218,8 +218,8 @@ def test_victims_are_spared_if_the_preemptor_cannot_start_any_more(world, gone):
     assert conditions_of(world.server.pods()["ns/a"])["DisruptionTarget"]["status"] == "False"
 
 
-def test_a_victim_that_was_never_marked_is_spared_without_a_write(world):
-    preempt(world)
+def test_cancelled_eviction_writes_no_condition_to_an_unmarked_victim(world):
+    commit_evictions(world)
     world.server.denied.add("ns/high-1")
     world.run()
     world.server.remove("Pod", "ns/high-1")
@@ -230,7 +230,7 @@ def test_a_victim_that_was_never_marked_is_spared_without_a_write(world):
 
 @pytest.mark.parametrize("status", ["True", "False"])
 @pytest.mark.parametrize("scheduler", ["ganger", "other"])
-def test_a_disrupted_neighbour_of_a_victim_does_not_become_one(world, status, scheduler):
+def test_non_victim_with_disruption_target_condition_is_not_evicted(world, status, scheduler):
     world.add_pod("a")
     world.add_pod("b")
     world.add_pod("neighbour", {"schedulerName": scheduler, "nodeName": "n", "priority": 1})
@@ -245,9 +245,9 @@ def test_a_disrupted_neighbour_of_a_victim_does_not_become_one(world, status, sc
     assert sorted(world.server.nodes_of_pods()) == ["ns/high-0", "ns/high-1", "ns/neighbour"]
 
 
-def test_a_pod_of_another_scheduler_that_earlier_rules_have_evicted_is_spared(world):
+def test_logged_eviction_of_another_schedulers_pod_is_not_carried_out(world):
     world.add_pod("theirs", {"schedulerName": "other", "nodeName": "elsewhere"})
-    preempt(world)
+    commit_evictions(world)
     theirs = {"pod": "ns/theirs", "uid": world.state.pods["ns/theirs"].uid, "node": "elsewhere"}
     world.commit([replace(world.facts(PodEvicted)[0], **theirs)])
     world.restart()
@@ -256,8 +256,8 @@ def test_a_pod_of_another_scheduler_that_earlier_rules_have_evicted_is_spared(wo
     assert world.state.pods["ns/theirs"].deletion is None
 
 
-def test_nothing_is_deleted_for_a_gang_that_a_policy_refuses(world):
-    preempt(world)
+def test_no_victim_is_deleted_while_admission_denies_preemptor_binding(world):
+    commit_evictions(world)
     world.server.denied.add("ns/high-1")
     world.run()
     assert world.server.deleted == []
@@ -268,7 +268,7 @@ def test_nothing_is_deleted_for_a_gang_that_a_policy_refuses(world):
 
 
 def test_a_new_pod_with_the_name_of_a_victim_is_not_deleted(world):
-    preempt(world)
+    commit_evictions(world)
     world.run(3)
     world.server.remove("Pod", "ns/a")
     world.add_pod("a")

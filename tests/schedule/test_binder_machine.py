@@ -29,7 +29,7 @@ FATES = st.sampled_from(
 )
 
 
-class Binding(RuleBasedStateMachine):
+class BinderMachine(RuleBasedStateMachine):
     def __init__(self, log):
         super().__init__()
         self.world = BindingWorld(log, NODES)
@@ -84,7 +84,7 @@ class Binding(RuleBasedStateMachine):
             self.world.decide()
             self.world.carry()
             for which, fate in fates:
-                self._meet(which, fate)
+                self._apply_request_fate(which, fate)
             self.world.wait(seconds)
 
     @rule(after_deciding=st.booleans())
@@ -99,7 +99,7 @@ class Binding(RuleBasedStateMachine):
         while self.server.answers:
             self.server.deliver(-1)
 
-    def _meet(self, which, fate):
+    def _apply_request_fate(self, which, fate):
         server = self.server
         if not server.requests:
             return
@@ -190,7 +190,7 @@ class Binding(RuleBasedStateMachine):
 def test_bindings_and_evictions_are_safe_in_any_order(sqlite_store):
     names = count()
     run_state_machine_as_test(
-        lambda: Binding(EventLog(sqlite_store, f"c-{next(names)}")),
+        lambda: BinderMachine(EventLog(sqlite_store, f"c-{next(names)}")),
         settings=settings(
             max_examples=rounds(20, ci=100),
             stateful_step_count=25,

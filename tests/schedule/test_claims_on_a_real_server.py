@@ -214,7 +214,7 @@ def bench(real, sqlite_store, tmp_path):
     pool.close()
 
 
-def test_a_local_volume_stays_chosen_and_is_bound_before_its_gang(bench):
+def test_assumed_local_volume_survives_stale_event_and_binds_before_pods(bench):
     bench.local_volume()
     bench.gang(WITH_DATA, {"gpu": 1})
     bench.decide()
@@ -230,7 +230,7 @@ def test_a_local_volume_stays_chosen_and_is_bound_before_its_gang(bench):
     assert bench.has_no_choice()
 
 
-def test_a_gang_waits_for_a_provisioner_across_a_crash(bench):
+def test_gang_binds_only_after_volume_is_provisioned_despite_restart(bench):
     bench.volume_to_make()
     bench.gang(WITH_DATA, {})
     bench.decide()
@@ -245,7 +245,7 @@ def test_a_gang_waits_for_a_provisioner_across_a_crash(bench):
     assert bench.failures() == []
 
 
-def test_a_volume_that_another_claim_took_fails_the_gang_and_leaves_the_state(bench):
+def test_volume_taken_by_another_claim_fails_gang_and_is_unassumed(bench):
     bench.local_volume()
     bench.gang(WITH_DATA, {})
     bench.decide()
@@ -256,7 +256,7 @@ def test_a_volume_that_another_claim_took_fails_the_gang_and_leaves_the_state(be
     assert bench.get(PV, bench.name)["spec"]["claimRef"]["name"] == "other"
 
 
-def test_devices_get_their_config_once_and_the_log_does_not(bench):
+def test_device_config_is_written_once_to_claim_and_never_to_the_log(bench):
     bench.gpu()
     bench.gang(WITH_GPU, WITH_GPU)
     bench.decide()
@@ -280,7 +280,7 @@ def test_devices_get_their_config_once_and_the_log_does_not(bench):
 
 
 @pytest.mark.parametrize("is_written", [True, False], ids=["written", "never written"])
-def test_a_time_out_fails_the_gang_and_gives_its_devices_back(bench, is_written):
+def test_claim_timeout_fails_the_gang_and_deallocates_its_devices(bench, is_written):
     bench.gpu()
     bench.volume_to_make()
     bench.gang(WITH_GPU, WITH_DATA)
@@ -316,7 +316,7 @@ def _serving_a_resource(device_class):
         (kinds.DEVICE_CLASS, _serving_a_resource, {"gpu": 1}, "extended resources from a DeviceClass"),
     ],
 )
-def test_what_cannot_be_carried_out_is_refused_before_any_write(bench, kind, change, spec, reason):
+def test_unsupported_dra_feature_fails_binding_before_any_claim_write(bench, kind, change, spec, reason):
     """A server of 1.34 drops both fields, so the scheduler is only told of them."""
     bench.gpu()
     bench.local_volume()
@@ -335,7 +335,7 @@ def test_what_cannot_be_carried_out_is_refused_before_any_write(bench, kind, cha
     assert bench.state.volumes.volumes[bench.name].claim is None
 
 
-def test_a_log_that_is_only_recorded_again_keeps_no_choice(bench):
+def test_switching_to_record_only_drops_assumed_device_allocations(bench):
     bench.gpu()
     bench.gang(WITH_GPU)
     bench.decide()

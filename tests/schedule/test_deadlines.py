@@ -16,8 +16,8 @@ from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.objects.build import VIRTUAL_START_US
 from tests.plan.test_runs import limits_of
-from tests.schedule.test_gangs_of_kueue import NO_GANG, TEMPLATE, below, job, pods_of, workload
-from tests.schedule.test_rules import Scheduled, stored
+from tests.schedule.test_gangs_of_kueue import NO_GANG, TEMPLATE, job, owned_by, pods_of, workload
+from tests.schedule.test_rules import SchedulerWorld, stored_cluster
 
 JOB = job("Job", {})
 
@@ -40,8 +40,8 @@ def batch_job(limit, started=50, **spec):
     return made | {"status": {"startTime": ago(started)} if started else {}}
 
 
-def admitted(limit, status="True", **more):
-    made = workload(1, **below(JOB))
+def admitted_workload(limit, status="True", **more):
+    made = workload(1, **owned_by(JOB))
     made["spec"]["maximumExecutionTimeSeconds"] = limit
     condition = {"type": "Admitted", "status": status, "lastTransitionTime": ago(60)}
     made["status"] |= {"conditions": [condition], **more}
@@ -59,18 +59,24 @@ def admitted(limit, status="True", **more):
         pytest.param([batch_job(100, started=None), member()], 60, id="the status of the Job is late"),
         pytest.param([batch_job(100, suspend=True), member()], None, id="suspended"),
         pytest.param([batch_job("soon"), member(80)], 80, id="one cannot be read"),
-        pytest.param([admitted(100), member()], 40, id="Kueue counts from the admission"),
-        pytest.param([admitted(100), member(annotations=NO_GANG)], 40, id="also without a gang"),
-        pytest.param([admitted(100, accumulatedPastExecutionTimeSeconds=25), member()], 15, id="readmitted"),
-        pytest.param([admitted(100, accumulatedPastExexcutionTimeSeconds=25), member()], 15, id="v1beta1"),
-        pytest.param([admitted(100, "False"), member()], None, id="not admitted"),
-        pytest.param([admitted(100), batch_job(70), member(90, started=30)], 20, id="the first counts"),
+        pytest.param([admitted_workload(100), member()], 40, id="Kueue counts from the admission"),
+        pytest.param([admitted_workload(100), member(annotations=NO_GANG)], 40, id="also without a gang"),
+        pytest.param(
+            [admitted_workload(100, accumulatedPastExecutionTimeSeconds=25), member()], 15, id="readmitted"
+        ),
+        pytest.param(
+            [admitted_workload(100, accumulatedPastExexcutionTimeSeconds=25), member()], 15, id="v1beta1"
+        ),
+        pytest.param([admitted_workload(100, "False"), member()], None, id="not admitted"),
+        pytest.param(
+            [admitted_workload(100), batch_job(70), member(90, started=30)], 20, id="the first counts"
+        ),
     ],
 )
-def test_the_deadline_of_a_pod(objects, left, sqlite_store):
-    world, redacted = Scheduled(), BytesIO()
+def test_pod_deadline_is_earliest_of_pod_job_and_workload_limits(objects, left, sqlite_store):
+    world, redacted = SchedulerWorld(), BytesIO()
     world.see(*objects)
-    redact_log(stored(world, sqlite_store).log, redacted, codes={}, spool=BytesIO)
+    redact_log(stored_cluster(world, sqlite_store).log, redacted, codes={}, spool=BytesIO)
     import_log(sqlite_store, "shared", BytesIO(redacted.getvalue()))
     shared = Cluster.open(sqlite_store, "shared", clock=VirtualClock(0))
     for state in world.state, decode_state(encode_state(world.state)), shared.state:
@@ -82,7 +88,7 @@ def test_the_deadline_of_a_pod(objects, left, sqlite_store):
     ("limits", "last"), [([10, 30, 20], VIRTUAL_START_US + 30 * SECOND), ([10, None], None)]
 )
 def test_a_gang_has_the_deadline_of_its_last_pod(limits, last):
-    world, pods = Scheduled(), pods_of(JOB, len(limits))
+    world, pods = SchedulerWorld(), pods_of(JOB, len(limits))
     for each, limit in zip(pods, limits, strict=True):
         each["spec"]["activeDeadlineSeconds"] = limit
     world.see(*pods)
@@ -90,20 +96,22 @@ def test_a_gang_has_the_deadline_of_its_last_pod(limits, last):
 
 
 def test_a_plan_gives_a_pod_the_deadline_of_its_job(sqlite_store):
-    world = Scheduled()
-    world.see(admitted(900), member(500, started=30), batch_job(100))
-    assert limits_of(read_load_from_store(stored(world, sqlite_store), None, None)) == [("default", 100)]
+    world = SchedulerWorld()
+    world.see(admitted_workload(900), member(500, started=30), batch_job(100))
+    assert limits_of(read_load_from_store(stored_cluster(world, sqlite_store), None, None)) == [
+        ("default", 100)
+    ]
 
 
 LIMITS = st.sampled_from([None, 100, 200])
 OBJECTS = st.builds(batch_job, LIMITS, st.sampled_from([None, 10, 50]), suspend=st.booleans()) | st.builds(
-    admitted, LIMITS, st.sampled_from(["True", "False"])
+    admitted_workload, LIMITS, st.sampled_from(["True", "False"])
 )
 
 
 @given(st.lists(st.tuples(OBJECTS, st.sampled_from(["MODIFIED", "MODIFIED", "DELETED"])), max_size=6))
-def test_followed_limits_equal_those_that_are_read_anew(changes):
-    world = Scheduled()
+def test_incrementally_updated_deadline_equals_that_of_reloaded_state(changes):
+    world = SchedulerWorld()
     world.see(member())
     for manifest, change in changes:
         fork, revision = world.state.fork(), limits_revision(world.state)
@@ -116,8 +124,8 @@ def test_followed_limits_equal_those_that_are_read_anew(changes):
         assert deadline_of(fork, fork.pods["default/x-0"], VIRTUAL_START_US) == before
 
 
-def test_a_change_that_leaves_the_limit_keeps_the_revision():
-    world = Scheduled()
+def test_job_update_with_same_deadline_leaves_limits_revision_unchanged():
+    world = SchedulerWorld()
     world.see(batch_job(100))
     revision = limits_revision(world.state)
     world.see(batch_job(100, parallelism=3))

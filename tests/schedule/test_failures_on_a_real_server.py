@@ -23,7 +23,7 @@ from tests.schedule.test_gpu_policy_on_a_real_server import (
     name_of,
     nodes_of,
 )
-from tests.schedule.test_gpu_situations_on_a_real_server import held, member, post, run_on
+from tests.schedule.test_gpu_situations_on_a_real_server import held_nodes, member, post, run_on
 from tests.schedule.test_whole_gangs_on_a_real_server import VOLCANO_CRD, VOLCANO_GROUPS
 
 pytestmark = needs_assets
@@ -73,7 +73,7 @@ def world(shared: tuple[World, Gateway], gateway: Gateway, request: pytest.Fixtu
     world.schedule_with(*getattr(request, "param", [SETTINGS]))
     yield world
     for team in TEAMS:
-        world.cluster.client.delete(pods_of(team), params={"gracePeriodSeconds": 0}).raise_for_status()
+        world.cluster.client.delete(pods_path(team), params={"gracePeriodSeconds": 0}).raise_for_status()
     world.cluster.clear()
 
 
@@ -94,13 +94,13 @@ def refuse_bindings_to_two_nodes(world: World) -> None:
 
     def is_in_force() -> bool:
         trial = {"metadata": {"name": "trial"}, "target": {"name": REFUSES_DRY_RUNS}}
-        reply = world.cluster.client.post(f"{pods_of('default')}/trial/binding?dryRun=All", json=trial)
+        reply = world.cluster.client.post(f"{pods_path('default')}/trial/binding?dryRun=All", json=trial)
         return "guard" in reply.text
 
     wait_until(is_in_force, "the admission policy is in force")
 
 
-def pods_of(namespace: str) -> str:
+def pods_path(namespace: str) -> str:
     return f"/api/v1/namespaces/{namespace}/pods"
 
 
@@ -122,7 +122,7 @@ def next_victim(world: World, *earlier: Manifest) -> Manifest:
     return victim
 
 
-def decided(world: World, name: str, size: int) -> set[str | None]:
+def wait_for_placement(world: World, name: str, size: int) -> set[str | None]:
     """The nodes of a job's Pods, once each Pod is bound or refused."""
 
     def is_decided() -> bool:
@@ -132,7 +132,7 @@ def decided(world: World, name: str, size: int) -> set[str | None]:
     return nodes_of(world.active(name))
 
 
-def seen(world: World, *manifests: Manifest) -> None:
+def create_and_sync(world: World, *manifests: Manifest) -> None:
     """Create objects, and wait until the scheduler knows them."""
     world.create(*manifests)
     world.rest()
@@ -154,10 +154,10 @@ def lose_node(world: World, name: str) -> None:
 
 def start_in(world: World, namespace: str, name: str) -> Manifest:
     """Create a Pod of 1 GPU, which is a job of its own, and wait until it is bound."""
-    post(world, pods_of(namespace), member(name, namespace=namespace))
+    post(world, pods_path(namespace), member(name, namespace=namespace))
 
     def found() -> Manifest:
-        return world.cluster.client.get(f"{pods_of(namespace)}/{name}-0").json()
+        return world.cluster.client.get(f"{pods_path(namespace)}/{name}-0").json()
 
     wait_until(lambda: node_of(found()), f"{name} is bound")
     return found()
@@ -165,7 +165,7 @@ def start_in(world: World, namespace: str, name: str) -> Manifest:
 
 def reject(world: World, bound: Manifest, status: Manifest = LOST_GPU) -> None:
     """The kubelet does not admit the Pod."""
-    path = f"{pods_of(bound['metadata']['namespace'])}/{name_of(bound)}/status"
+    path = f"{pods_path(bound['metadata']['namespace'])}/{name_of(bound)}/status"
     headers = {"Content-Type": "application/merge-patch+json"}
     world.cluster.client.patch(path, json={"status": status}, headers=headers).raise_for_status()
 
@@ -198,7 +198,7 @@ def test_a_preemptor_takes_another_victim_if_the_first_does_not_stop(
     assert [each.pod for each in gateway.writes if each.method == "DELETE"].count(name_of(stuck)) == 1
 
 
-def test_no_job_is_evicted_beside_a_stuck_pod(world: World) -> None:
+def test_no_victim_is_evicted_on_a_node_until_its_stuck_pod_is_gone(world: World) -> None:
     world.nodes(1, gpu=8)
     stuck, _ = (run_on(world, "n0", name, gpu=4) for name in ("stuck", "healthy"))
     world.cluster.delete("Pod", name_of(stuck), gracePeriodSeconds=1)
@@ -234,17 +234,17 @@ def gang_whose_node_dies(world: World, **spec: object) -> tuple[Manifest, Manife
 def test_the_spare_node_is_reserved_for_a_member_whose_node_has_died(world: World) -> None:
     gang_whose_node_dies(world)
     world.create(job("small"))
-    assert decided(world, "small", 1) == {None}
+    assert wait_for_placement(world, "small", 1) == {None}
     world.running("train", 2)
 
 
-def test_a_gang_is_short_although_its_job_waits_for_the_stuck_member(world: World) -> None:
+def test_capacity_is_kept_for_stuck_member_that_job_has_not_replaced_yet(world: World) -> None:
     """With a podFailurePolicy, the Job controller replaces a Pod only after it has ended."""
     ignore = {"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]}
     lost, other = gang_whose_node_dies(world, podFailurePolicy={"rules": [ignore]})
     world.told(other, "GangShort")
     world.create(job("small"))
-    assert decided(world, "small", 1) == {None}
+    assert wait_for_placement(world, "small", 1) == {None}
     world.cluster.patch("Pod", f"{name_of(lost)}/status", {"status": {"phase": "Failed"}})
     world.remove([lost])
     world.running("train", 2)
@@ -273,7 +273,7 @@ def test_a_member_whose_binding_is_refused_late_keeps_its_node(world: World, gat
     world.create(*(member("train", number, gpu=8, gang=2) for number in range(2)))
     world.told(world.running("train", 1)[0], "GangShort")
     world.create(job("small"))
-    assert decided(world, "small", 1) == {None}
+    assert wait_for_placement(world, "small", 1) == {None}
     gateway.refuse = lambda _: None
     world.running("train", 2)
 
@@ -283,7 +283,7 @@ def test_a_member_whose_binding_is_refused_late_keeps_its_node(world: World, gat
 
 def one_small_node_and_three_large(world: World, small: str = "bad") -> None:
     """Packing prefers the small node."""
-    seen(world, node(small, gpu=4), *(node(f"n{number}", gpu=8) for number in range(3)))
+    create_and_sync(world, node(small, gpu=4), *(node(f"n{number}", gpu=8) for number in range(3)))
 
 
 def test_a_job_that_a_kubelet_has_rejected_tries_another_node(world: World) -> None:
@@ -320,7 +320,7 @@ def test_the_rejected_pods_of_one_tenant_close_no_node_to_other_namespaces(world
 
 
 @pytest.mark.parametrize("refusing", [REFUSES_DRY_RUNS, REFUSES_BINDINGS])
-def test_a_gang_leaves_the_node_to_which_it_cannot_be_bound(world: World, refusing: str) -> None:
+def test_gang_avoids_node_whose_bindings_an_admission_policy_denies(world: World, refusing: str) -> None:
     one_small_node_and_three_large(world, refusing)
     world.create(job("train", 2, gpu=4))
     members = world.running("train", 2)
@@ -339,12 +339,12 @@ def in_gang(made: Manifest, name: str, minimum: int) -> Manifest:
     return made
 
 
-def test_workers_wait_for_their_head(world: World) -> None:
+def test_workers_stay_pending_until_the_head_pod_of_their_gang_fits(world: World) -> None:
     world.nodes(2)
     world.create(in_gang(job("head", gpu=2), "ray", 2))
     wait_until(lambda: world.active("head"), "the head is created")
     world.create(in_gang(job("workers", 2), "ray", 2))
-    assert decided(world, "workers", 2) == {None}
+    assert wait_for_placement(world, "workers", 2) == {None}
     world.create(node("large", gpu=2))
     world.running("head", 1)
     world.running("workers", 2)
@@ -362,7 +362,7 @@ def test_each_task_of_a_volcano_group_needs_its_own_minimum(world: World) -> Non
     post(world, VOLCANO_GROUPS, group | {"spec": {"minMember": 3, "minTaskMember": {"ps": 1, "worker": 2}}})
     world.create(*(of_task("ps", number, 2) for number in range(2)))
     world.create(*(of_task("worker", number, 1) for number in range(3)))
-    assert decided(world, "worker", 3) == {None}
+    assert wait_for_placement(world, "worker", 3) == {None}
     world.create(node("large", gpu=2))
     world.running("ps", 1)
     world.running("worker", 3)
@@ -404,12 +404,12 @@ def test_a_gang_has_the_priority_of_its_highest_member(world: World) -> None:
 def test_a_gang_with_affinity_for_its_own_rack_finds_the_empty_rack(world: World) -> None:
     """Packing prefers the rack that is too small."""
     places = {"a0": 4, "b0": 8, "b1": 8}
-    seen(world, *(node(name, gpu=gpu, labels={RACK: name[0]}) for name, gpu in places.items()))
+    create_and_sync(world, *(node(name, gpu=gpu, labels={RACK: name[0]}) for name, gpu in places.items()))
     train = job("train", 3, gpu=4)
     term = {"labelSelector": {"matchLabels": {"job-name": "train"}}, "topologyKey": RACK}
     spec_of(train)["affinity"] = {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
     world.create(train)
-    assert decided(world, "train", 3) == {"b0", "b1"}
+    assert wait_for_placement(world, "train", 3) == {"b0", "b1"}
 
 
 # The tests from here on have other settings, and each change restarts the scheduler.
@@ -438,12 +438,14 @@ def test_an_overdue_job_does_not_overtake_a_gang_that_is_below_its_minimum(world
 def two_busy_pools(world: World) -> None:
     """The pools `a` and `b` have two nodes each, and a job runs on the first node."""
     names = ("a0", "a1", "b0", "b1")
-    seen(world, node("cpu", labels={"pool": "cpu"}), *(node(n, gpu=1, labels={"pool": n[0]}) for n in names))
+    create_and_sync(
+        world, node("cpu", labels={"pool": "cpu"}), *(node(n, gpu=1, labels={"pool": n[0]}) for n in names)
+    )
     for pool in "ab":
         run_on(world, f"{pool}0", f"busy-{pool}")
 
 
-def wait_for_pool(world: World, pool: str) -> None:
+def submit_pool_gang(world: World, pool: str) -> None:
     """A gang needs both nodes of `pool`, and the node without GPUs for its launcher."""
     world.create(
         member(pool, 0, gpu=None, cpu=1000, gang=3, nodeSelector={"pool": "cpu"}),
@@ -456,19 +458,19 @@ def wait_for_pool(world: World, pool: str) -> None:
 def test_two_pools_are_reserved_at_once_although_the_launchers_share_a_node(world: World) -> None:
     two_busy_pools(world)
     for pool in "ab":
-        wait_for_pool(world, pool)
-    wait_until(lambda: set(held(world)) == {"a", "b"}, "both gangs have reserved nodes")
-    assert {name: nodes - {"cpu"} for name, nodes in held(world).items()} == {
+        submit_pool_gang(world, pool)
+    wait_until(lambda: set(held_nodes(world)) == {"a", "b"}, "both gangs have reserved nodes")
+    assert {name: nodes - {"cpu"} for name, nodes in held_nodes(world).items()} == {
         "a": {"a0", "a1"},
         "b": {"b0", "b1"},
     }
 
 
 @with_quick_holds
-def test_a_pod_that_fits_nowhere_is_not_told_of_the_hold_in_another_pool(world: World) -> None:
+def test_pod_condition_does_not_mention_a_hold_in_another_node_pool(world: World) -> None:
     two_busy_pools(world)
-    wait_for_pool(world, "a")
-    wait_until(lambda: held(world), "the gang has reserved nodes")
+    submit_pool_gang(world, "a")
+    wait_until(lambda: held_nodes(world), "the gang has reserved nodes")
     world.create(
         member("blocked", nodeSelector={"pool": "a"}), member("huge", gpu=2, nodeSelector={"pool": "b"})
     )
@@ -499,7 +501,7 @@ def test_preemption_pauses_when_kube_scheduler_refills_the_freed_nodes(world: Wo
     world.running("urgent", 2)
 
 
-def test_a_negative_stuck_after_stops_the_scheduler_with_one_line(shared: tuple[World, Gateway]) -> None:
+def test_negative_stuck_after_setting_exits_2_with_one_line_error(shared: tuple[World, Gateway]) -> None:
     cluster = shared[0].cluster
     file, store = cluster.folder / "negative.yaml", cluster.folder / "negative.db"
     file.write_text(json.dumps(configuration(ganger=SETTINGS | {"stuckAfter": "-1s"})))

@@ -29,7 +29,7 @@ from ganger.worker.cluster import Cluster
 from support.objects.leaders import JOB_SET, LWS, RACK, group_of_set, job_of_set
 from support.questions.asking import answer, codes
 from tests.schedule.test_gang_terms import DELETED, Gang
-from tests.schedule.test_rules import pod, stored
+from tests.schedule.test_rules import pod, stored_cluster
 
 NODES = "a1 a2 b1 b2 b3 c1 c2 c3".split()
 SET = "LeaderWorkerSet/default/serve"
@@ -59,7 +59,7 @@ class Racks(Gang):
 
 @each_operator
 @pytest.mark.parametrize("job_is_late", [False, True])
-def test_the_leader_is_bound_where_all_fit_and_their_room_is_kept(make, job_is_late):
+def test_leader_binds_in_rack_that_fits_followers_and_reserves_their_nodes(make, job_is_late):
     world, unit = Racks(), make("train", 3)
     if job_is_late:
         assert world.bind(unit.leader) == [None]
@@ -100,14 +100,14 @@ def test_the_jobs_of_one_gang_each_get_a_rack_or_none_does(replicas, nodes):
     assert world.bind(*(each.leader for each in units)) == nodes
 
 
-def test_a_leader_that_comes_after_the_followers_of_another_is_tried_with_them():
+def test_late_leader_is_scheduled_together_with_followers_of_bound_leader():
     world, (first, second) = Racks(), (job_of_set("train", 3, index=n, replicas=2) for n in range(2))
     world.see(first.job, second.job, {**first.leader, "spec": {**first.leader["spec"], "nodeName": "b1"}})
     assert world.bind(second.leader, *first.followers("b")) == ["c1", "b2", "b3"]
     assert world.kept() == ["c2", "c3"]
 
 
-def test_a_job_that_is_made_again_keeps_no_more_room_than_it_needs():
+def test_recreated_job_reserves_only_the_nodes_its_followers_need():
     world, units = Racks(), [job_of_set("train", 2, index=n, replicas=2) for n in range(2)]
     world.see(*(each.job for each in units))
     assert world.bind(*(each.leader for each in units)) == ["a1", "b1"]
@@ -118,7 +118,7 @@ def test_a_job_that_is_made_again_keeps_no_more_room_than_it_needs():
 
 
 @pytest.mark.parametrize(("size", "kept"), [(4, ["b1", "b2", "b3"]), (5, [])])
-def test_workers_are_tried_with_their_own_template(size, kept):
+def test_capacity_for_future_workers_is_sized_by_the_worker_template(size, kept):
     world, unit = Racks(), group_of_set("serve", size, leader_gpus=0)
     world.see(unit.job)
     assert (any(world.bind(unit.leader)), world.kept()) == (bool(kept), kept)
@@ -126,7 +126,7 @@ def test_workers_are_tried_with_their_own_template(size, kept):
 
 
 @pytest.mark.parametrize(("policy", "kept"), [("LeaderReady", 4), ("LeaderCreated", 0)])
-def test_workers_that_wait_for_a_ready_leader_need_no_rack(policy, kept):
+def test_leader_ready_policy_reserves_worker_nodes_without_a_topology(policy, kept):
     world, unit = Racks(), group_of_set("serve", 5)
     del unit.job["metadata"]["annotations"], unit.leader["spec"]["affinity"]
     unit.job["spec"]["startupPolicy"] = policy
@@ -134,48 +134,48 @@ def test_workers_that_wait_for_a_ready_leader_need_no_rack(policy, kept):
     assert (any(world.bind(unit.leader)), len(world.kept())) == (bool(kept), kept)
 
 
-def test_no_pod_waits_for_a_leader_if_a_job_set_selects_nodes_itself():
+def test_leader_is_not_bound_alone_if_job_set_uses_node_selector_strategy():
     world, unit = Racks(), job_of_set("train", 3)
     unit.job["spec"]["template"]["metadata"]["annotations"][f"alpha.{JOB_SET}/node-selector"] = "true"
     world.see(unit.job)
     assert world.bind(unit.leader) == [None]
 
 
-def test_under_kube_scheduler_the_gang_waits_for_itself_and_why_names_the_policy(sqlite_store):
+def test_why_reports_circular_wait_and_suggests_gpu_policy_for_lone_leader(sqlite_store):
     world, unit = Racks("kube-scheduler"), group_of_set("serve", 3)
     world.see(unit.job)
     assert world.bind(unit.leader) == [None]
-    told = why(stored(world, sqlite_store), kind_named("podgroup"), "default/serve-0")
+    told = why(stored_cluster(world, sqlite_store), kind_named("podgroup"), "default/serve-0")
     assert told.findings[0].code == "controller.circle"
     assert b"use --policy gpu: it binds the first Pods" in msgspec.json.encode(told)
 
 
 def _why_of_set(world, store):
-    return why_job(stored(world, store), Ref.parse(SET), now=world.now, budget=SearchBudget(200))
+    return why_job(stored_cluster(world, store), Ref.parse(SET), now=world.now, budget=SearchBudget(200))
 
 
-def _tested(told):
+def _proved_remedies(told):
     return [each.kind for each in told.would_help if each.proved]
 
 
 @pytest.mark.parametrize(("size", "tested"), [(3, ["usePolicyGpu"]), (4, [])])
-def test_only_the_policy_is_shown_to_break_the_circle(sqlite_store, size, tested):
+def test_gpu_policy_is_only_proved_remedy_for_circular_wait_if_gang_fits(sqlite_store, size, tested):
     world, unit = Racks("kube-scheduler"), group_of_set("serve", size)
     world.see(unit.job)
     world.bind(unit.leader)
     told = _why_of_set(world, sqlite_store)
-    assert _tested(told) == tested
+    assert _proved_remedies(told) == tested
     assert [each.status == "cleared" for each in told.findings if each.code == "scheduling.room"] == [
         size == 3
     ]
 
 
-def test_a_leader_is_told_which_job_is_in_its_rack(sqlite_store):
+def test_why_of_blocked_leader_proves_adding_nodes_or_deleting_a_job(sqlite_store):
     world, unit = Racks(), group_of_set("serve", 3)
     world.see(unit.job, *(pod(f"on-{name}", on=name, phase="Running") for name in ("b1", "c1")))
     world.bind(unit.leader)
     told = _why_of_set(world, sqlite_store)
-    assert {"addNodes", "delete"} <= set(_tested(told))
+    assert {"addNodes", "delete"} <= set(_proved_remedies(told))
     assert "lowerMinimum" not in [each.kind for each in told.would_help]
 
 
@@ -193,36 +193,36 @@ def _refused(manifest, message):
     return {**manifest, "status": {"phase": "Pending", "conditions": [condition]}}
 
 
-def _without_store(subject, *objects):
+def _why_from_dump(subject, *objects):
     racks = [manifests.node(name, gpu=1, labels={RACK: name[0]}) for name in NODES]
     return answer([*racks, *objects], subject)
 
 
-def test_without_the_store_a_refused_leader_is_tried_with_its_followers():
+def test_why_from_dump_checks_room_for_leader_together_with_followers():
     unit = group_of_set("serve", 4)
-    told = _without_store(SET, unit.job, _refused(unit.leader, "minCount (4) cannot be satisfied"))
+    told = _why_from_dump(SET, unit.job, _refused(unit.leader, "minCount (4) cannot be satisfied"))
     assert codes(told)[0] == ("scheduling.room", "blocks")
     assert told.findings[0].clauses[0].startswith("0/3 racks fit")
     assert not {"controller.circle", "scheduling.notJudged"} & dict(codes(told)).keys()
 
 
 @pytest.mark.parametrize(("more", "code"), [(HELD_ROOM_MESSAGE, "heldForAnother"), ("", "notJudged")])
-def test_without_the_store_the_condition_tells_of_held_room(more, code):
+def test_why_from_dump_infers_a_hold_from_the_pod_condition_message(more, code):
     message = f"0/8 nodes are available: 8 Insufficient nvidia.com/gpu. {more}"
-    told = _without_store("Pod/default/small", _refused(pod("small"), message))
+    told = _why_from_dump("Pod/default/small", _refused(pod("small"), message))
     *_, found = (each for each in told.findings if each.code.startswith("scheduling."))
     assert found.code == f"scheduling.{code}"
     assert ("ganger schedule has reserved" if more else "not read from the Lease") in found.text
 
 
-def test_without_the_store_no_pod_of_a_gang_that_lacks_members_is_said_to_fit():
+def test_why_from_dump_does_not_report_that_an_incomplete_gang_fits():
     unit = job_of_set("train", 3)
     del unit.job["spec"]["template"]["metadata"]["annotations"]
-    told = _without_store("Job/default/train-w-0", unit.job, _refused(unit.leader, BELOW_MINIMUM.text))
+    told = _why_from_dump("Job/default/train-w-0", unit.job, _refused(unit.leader, BELOW_MINIMUM.text))
     assert not {"scheduling.fits", "scheduling.notJudged"} & dict(codes(told)).keys()
 
 
-def test_a_scheduler_that_takes_over_binds_the_assumed_leaders():
+def test_assumed_leader_has_no_missing_members_although_followers_are_absent():
     world, unit = Racks(), job_of_set("train", 3)
     world.see(unit.job, unit.leader)
     assert below_minimum_message(world.state, [world.pod("train-w-0-0")])
@@ -230,7 +230,7 @@ def test_a_scheduler_that_takes_over_binds_the_assumed_leaders():
     assert below_minimum_message(world.state, [world.pod("train-w-0-0")]) is None
 
 
-def test_a_gang_is_short_only_when_its_followers_are_overdue():
+def test_gang_counts_as_below_minimum_only_once_followers_are_overdue():
     world, unit, short = Racks(), job_of_set("train", 3), ShortGangs()
     world.see(unit.job)
     world.bind(unit.leader)
@@ -239,7 +239,7 @@ def test_a_gang_is_short_only_when_its_followers_are_overdue():
     assert short.find_changed_gangs(world.state, world.now + 121 * SECOND) == ["PodGroup/default/train"]
 
 
-def test_room_is_kept_for_a_member_that_leaves_its_gang_before_it_has_ended():
+def test_node_of_terminating_gang_member_is_kept_for_its_replacement():
     world = Racks()
     first, *others = world.pods("old")
     assert world.bind(first, *others) == ["a1", "a2", "b1", "b2"]
@@ -251,14 +251,14 @@ def test_room_is_kept_for_a_member_that_leaves_its_gang_before_it_has_ended():
     assert (world.kept(), world.run()) == (["a1"], ["new0"])
 
 
-def test_a_group_of_a_million_pods_gets_no_stand_ins():
+def test_group_of_a_million_pods_gets_no_placeholder_followers():
     world, unit = Racks(), group_of_set("serve", 2)
     unit.leader["metadata"]["annotations"][f"{LWS}/size"] = "1000000"
     world.see(unit.job, unit.leader)
     assert world.state.groups["default/serve-0"].followers == ()
 
 
-def test_a_leader_waits_if_its_workers_cannot_be_made():
+def test_leader_stays_pending_if_worker_template_is_invalid():
     world, unit = Racks(), group_of_set("serve", 3)
     worker = unit.job["spec"]["leaderWorkerTemplate"]["workerTemplate"]["spec"]["containers"][0]
     worker["resources"]["limits"]["cpu"] = "much"
@@ -278,13 +278,13 @@ def test_a_recorder_logs_followers_only_of_a_leader_for_ganger(make, scheduler):
     assert (b'"minCount":3' in logged, b"followers" in logged) == (True, scheduler == "ganger")
 
 
-def test_a_redacted_log_has_no_names_of_the_term_and_replays(sqlite_store):
+def test_redacted_log_hides_names_in_followers_spec_and_replays(sqlite_store):
     world, unit = Racks(), group_of_set("serve", 4, leader_gpus=0)
     worker = unit.job["spec"]["leaderWorkerTemplate"]["workerTemplate"]["spec"]
     worker["tolerations"] = [{"key": "private", "operator": "Exists"}]
     world.see(unit.job)
     assert world.bind(unit.leader, pod("other")) == ["b1", "a1"]
-    cluster, file = stored(world, sqlite_store), BytesIO()
+    cluster, file = stored_cluster(world, sqlite_store), BytesIO()
     redact_log(cluster.log, file, codes={}, spool=BytesIO)
     words = ("followers", "serve-", "private", "busybox", RACK)
     assert [word for word in words if word.encode() in file.getvalue()] == ["followers"]
@@ -302,7 +302,7 @@ def test_a_redacted_log_has_no_names_of_the_term_and_replays(sqlite_store):
         ([{"leader": "a", "count": 1, "spec": {"containers": 1}}], r"spec.followers\[0\]: .*containers"),
     ],
 )
-def test_a_term_that_cannot_be_read_gets_into_no_log(term, error):
+def test_invalid_followers_spec_is_rejected_as_bad_request(term, error):
     group = manifests.group("g", 2, followers=term)
     with pytest.raises(BadRequest, match=error):
         MemoryCluster(group)

@@ -42,8 +42,7 @@ def cluster(shared: RealCluster) -> Iterator[RealCluster]:
     shared.clear()
 
 
-def begin(cluster: RealCluster, unit: Unit) -> None:
-    """Create the job and its leader."""
+def create_job_and_leader(cluster: RealCluster, unit: Unit) -> None:
     given = unit.job["metadata"].pop("uid")
     made = cluster.client.post(PATHS[unit.job["kind"]], json=unit.job).raise_for_status().json()
     for each in (unit.leader, *unit.later):
@@ -71,11 +70,11 @@ def test_leaders_are_bound_where_their_followers_fit_and_no_other_pod_takes_that
     cluster.create(*(node(name, gpu=1, labels={RACK: name[0]}) for name in names))
     with cluster.ganger(store, "--policy", "gpu") as first:
         serve = group_of_set("serve", 4, leader_gpus=0)
-        begin(cluster, serve)
+        create_job_and_leader(cluster, serve)
         assert racks_of(cluster, serve.leader) == "d"
         jobs = [job_of_set("train", 2, index=index, replicas=2) for index in range(2)]
         for each in jobs:
-            begin(cluster, each)
+            create_job_and_leader(cluster, each)
         racks = racks_of(cluster, *(each.leader for each in jobs))
         assert sorted(racks) == ["b", "c"]
         others = [pod(f"other-{number}", gpu=1, schedulerName="ganger") for number in range(2)]
@@ -94,5 +93,10 @@ def test_leaders_are_bound_where_their_followers_fit_and_no_other_pod_takes_that
 
 
 def test_the_large_gang_of_the_demo_starts_although_small_jobs_keep_coming(cluster, tmp_path):
-    with cluster.ganger(str(tmp_path / "ganger.db"), *large_gang.holding_at_once(tmp_path)):
-        assert list(large_gang.small_jobs_before_it(cluster, "ganger")) == [(0, 3), (0, 2), (0, 1), (4, 0)]
+    with cluster.ganger(str(tmp_path / "ganger.db"), *large_gang.immediate_hold_options(tmp_path)):
+        assert list(large_gang.gpus_of_gang_and_small_jobs(cluster, "ganger")) == [
+            (0, 3),
+            (0, 2),
+            (0, 1),
+            (4, 0),
+        ]

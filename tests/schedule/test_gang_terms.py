@@ -14,7 +14,7 @@ from ganger.store.files.importing import import_log
 from ganger.testing import manifests
 from ganger.worker.cluster import Cluster
 from support.questions.asking import answer, codes
-from tests.schedule.test_rules import Scheduled, codes_of, manifest, node, pod, stored
+from tests.schedule.test_rules import SchedulerWorld, codes_of, manifest, node, pod, stored_cluster
 
 RACK = "example.com/rack"
 REQUIRED = "kueue.x-k8s.io/podset-required-topology"
@@ -34,7 +34,7 @@ WAYS = {
 each_way = pytest.mark.parametrize("way", WAYS)
 
 
-class Gang(Scheduled):
+class Gang(SchedulerWorld):
     """A gang with the minimum 4. After each observation another process takes over, from the journal."""
 
     def __init__(self, way="labels", gpus=4):
@@ -91,7 +91,7 @@ class Gang(Scheduled):
     "old", [DELETED, {"uid": "of-the-deleted-job"}], ids=["terminating", "not collected yet"]
 )
 @pytest.mark.parametrize("old_first", [True, False])
-def test_the_pods_of_an_earlier_run_do_not_count(way, old, old_first):
+def test_pods_of_an_earlier_run_do_not_count_toward_gang_minimum(way, old, old_first):
     world = Gang(way, gpus=6)
     earlier, new = world.pods("old", on="n", **old), world.pods("new")
     world.see(*(earlier + new if old_first else new + earlier))
@@ -101,7 +101,7 @@ def test_the_pods_of_an_earlier_run_do_not_count(way, old, old_first):
     assert world.nodes_after_a_run() == ["n"] * 4
 
 
-def test_the_orphans_of_an_earlier_run_do_not_count():
+def test_orphaned_pods_of_deleted_job_do_not_count_toward_gang_minimum():
     world = Gang(gpus=6)
     orphans = world.pods("old", on="n", uid="deleted")
     world.see(*orphans)
@@ -118,14 +118,14 @@ def test_the_orphans_of_an_earlier_run_do_not_count():
 
 
 @each_way
-def test_one_terminating_member_is_replaced(way):
+def test_replacement_of_one_terminating_gang_member_is_scheduled_alone(way):
     world = Gang(way, gpus=5)
     world.see(*world.pods("a", 3, on="n"), *world.pods("b", 1, on="n", **DELETED), *world.pods("c", 1))
     assert world.run() == ["c0"]
 
 
 @each_way
-def test_waves_are_whole_and_the_last_one_is_smaller(way):
+def test_each_wave_of_job_pods_starts_as_a_gang_and_last_may_be_smaller(way):
     world = Gang(way)
     first = world.pods("a", on="n", phase="Succeeded")
     world.see(world.job(10, 0), *first, *world.pods("b", 3))
@@ -144,26 +144,26 @@ def test_waves_are_whole_and_the_last_one_is_smaller(way):
 
 
 @pytest.mark.parametrize(("ended", "starts"), [("07:05:00", 3), ("06:55:00", 0)])
-def test_a_complete_job_counts_only_if_it_ran_with_the_others(ended, starts):
+def test_completed_job_counts_toward_gang_minimum_only_in_the_same_run(ended, starts):
     world = Gang()
     complete = {"type": "Complete", "status": "True", "lastTransitionTime": f"2026-12-17T{ended}Z"}
     world.see(world.job(1, 1, "launcher", conditions=[complete]), world.job(3, 0), *world.pods("a", 3))
     assert len(world.run()) == starts
 
 
-def test_a_job_without_pods_yet_is_waited_for():
+def test_gang_waits_for_member_job_that_has_no_pods_yet():
     world = Gang()
     world.see(*(world.job(4, 2, name, parallelism=2) for name in ("job", "other")), *world.pods("a", 2))
     assert world.run() == []
 
 
-def test_failed_indexes_are_not_wanted():
+def test_failed_indexes_of_a_job_lower_the_gang_minimum():
     world = Gang()
     world.see(world.job(6, 1, failedIndexes="0,2-3"), *world.pods("a", 2))
     assert len(world.run()) == 2
 
 
-def test_without_its_job_a_wave_that_exists_is_still_whole():
+def test_second_wave_of_pods_is_all_or_nothing_even_without_job_object():
     world = Gang(gpus=2)
     world.see(*world.pods("a", on="n", phase="Succeeded"), *world.pods("b"))
     assert world.run() == []
@@ -171,7 +171,7 @@ def test_without_its_job_a_wave_that_exists_is_still_whole():
 
 @each_way
 @pytest.mark.parametrize("annotation", [REQUIRED, KAI])
-def test_a_required_label_is_honoured(way, annotation):
+def test_required_topology_annotation_places_gang_in_one_rack(way, annotation):
     world = Gang(way)
     world.add_racks(a1=2, b1=2)
     world.see(*world.pods("a", annotations={annotation: RACK}))
@@ -181,7 +181,7 @@ def test_a_required_label_is_honoured(way, annotation):
     assert world.nodes_after_a_run() == ["b1", "b1", "b2", "b2"]
 
 
-def test_a_job_set_above_the_job_can_require_a_rack():
+def test_required_topology_of_owning_job_set_applies_to_the_gang():
     world = Gang()
     world.add_racks(a1=4)
     job = world.job(4, 0)
@@ -211,7 +211,7 @@ def test_a_job_without_a_gang_gets_a_rack_for_all_its_pods(on_the_job, job_first
     assert len(world.nodes_after_a_run()) == 2
 
 
-def test_pods_without_a_gang_stay_in_one_rack():
+def test_required_topology_confines_non_gang_pods_of_a_job_to_one_rack():
     world = Gang()
     world.add_racks(a1=1, b1=1)
     world.see(*(pod(name, owner="job", annotations={REQUIRED: RACK}) for name in "xy"))
@@ -232,7 +232,7 @@ def test_pods_without_a_gang_stay_in_one_rack():
     ],
     ids=lambda each: next(iter(each)).partition("/")[2],
 )
-def test_what_cannot_be_honoured_is_refused_until_it_is_removed(way, annotations):
+def test_unsupported_topology_annotation_blocks_gang_until_removed(way, annotations):
     world = Gang(way)
     world.see(*world.pods("a", annotations=annotations))
     assert world.run() == []
@@ -251,7 +251,7 @@ def test_what_cannot_be_honoured_is_refused_until_it_is_removed(way, annotations
         ({SLICES: RACK, REQUIRED: "zone", "kueue.x-k8s.io/workload": "w"}, {"kubernetes.io/hostname": "a1"}),
     ],
 )
-def test_preferences_and_what_kueue_has_placed_never_block(annotations, selector):
+def test_preferred_or_kueue_assigned_topology_never_blocks_a_gang(annotations, selector):
     world = Gang(gpus=0)
     world.add_racks(a1=4)
     world.see(*world.pods("a", annotations=annotations, selector=selector))
@@ -271,7 +271,7 @@ def test_the_room_for_a_job_without_pods_is_judged_with_its_topology(annotations
     )
 
 
-def test_a_dump_is_judged_by_the_same_terms():
+def test_why_from_dump_applies_same_gang_minimum_and_topology_rules():
     world, nodes = Gang(), [node("n", 6)]
     again = [
         *nodes,
@@ -284,7 +284,7 @@ def test_a_dump_is_judged_by_the_same_terms():
     assert ("scheduling.refusedTopology", "blocks") in codes(answer(refused, "Job/default/job"))
 
 
-def test_the_gangs_of_other_schedulers_get_no_terms():
+def test_topology_annotations_are_ignored_for_gangs_of_other_schedulers():
     world = Gang("Volcano")
     world.see(*world.pods("a", scheduler="volcano", annotations={REQUIRED: RACK, SLICES: RACK}))
     group = world.state.groups["default/g"]
@@ -292,12 +292,12 @@ def test_the_gangs_of_other_schedulers_get_no_terms():
 
 
 @pytest.mark.parametrize(("annotation", "code"), [(SLICES, "refusedTopology"), (REQUIRED, "topology")])
-def test_why_tells_the_same_and_a_redacted_log_replays(sqlite_store, annotation, code):
+def test_why_reports_topology_cause_and_redacted_log_hides_key_and_replays(sqlite_store, annotation, code):
     world = Gang()
     world.add_racks(a1=2, b1=2)
     world.see(*world.pods("a", annotations={annotation: RACK}))
     world.run()
-    cluster, file = stored(world, sqlite_store), BytesIO()
+    cluster, file = stored_cluster(world, sqlite_store), BytesIO()
     assert codes_of(cluster, "podgroup", "g")[0] == f"scheduling.{code}"
     redact_log(cluster.log, file, codes={}, spool=BytesIO)
     assert b"rack" not in file.getvalue()

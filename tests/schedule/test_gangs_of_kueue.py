@@ -6,7 +6,7 @@ import pytest
 
 from ganger.replay.exporting.redact import redact_log
 from tests.schedule.test_gang_terms import Gang
-from tests.schedule.test_rules import manifest, node, pod, stored
+from tests.schedule.test_rules import manifest, node, pod, stored_cluster
 
 KUEUE = "kueue.x-k8s.io"
 QUEUED = {f"{KUEUE}/queue-name": "team"}
@@ -25,14 +25,14 @@ VERSIONS = {
 }
 
 
-def below(owner):
+def owned_by(owner):
     names = {key: owner["metadata"][key] for key in ("name", "uid")}
     reference = {"apiVersion": owner["apiVersion"], "kind": owner["kind"], "controller": True, **names}
     return {"ownerReferences": [reference]}
 
 
 def job(kind, spec, owner=None, name="x", **metadata):
-    metadata |= {"labels": QUEUED} if owner is None else below(owner)
+    metadata |= {"labels": QUEUED} if owner is None else owned_by(owner)
     return manifest(VERSIONS[kind], kind, name, spec, uid=f"{kind}-{name}", **metadata)
 
 
@@ -46,7 +46,7 @@ def workload(size, **metadata):
 def pods_of(owner, count, annotations=(), **more):
     annotations = {f"{KUEUE}/workload": "w", **dict(annotations)}
     name = owner["metadata"]["name"]
-    return [pod(f"{name}-{n}", annotations=annotations, **below(owner), **more) for n in range(count)]
+    return [pod(f"{name}-{n}", annotations=annotations, **owned_by(owner), **more) for n in range(count)]
 
 
 def in_group(name, size, **more):
@@ -54,15 +54,15 @@ def in_group(name, size, **more):
     return pod(name, labels=labels, annotations={f"{KUEUE}/pod-group-total-count": str(size)}, **more)
 
 
-def replicated(name, size, **more):
+def replicated_job(name, size, **more):
     return {"name": name, "template": {"spec": {"parallelism": size, **TEMPLATE}}, **more}
 
 
-def after(name, status="Ready"):
+def depends_on(name, status="Ready"):
     return [{"name": name, "status": status}]
 
 
-def line_of(*kinds_and_specs):
+def owner_chain(*kinds_and_specs):
     """Jobs of which each owns the next."""
     line = []
     for kind, spec, *name in kinds_and_specs:
@@ -71,8 +71,11 @@ def line_of(*kinds_and_specs):
 
 
 FIRST = "Job", {"parallelism": 2, **TEMPLATE}, "x-a-0"
-DEPENDS = "JobSet", {"replicatedJobs": [replicated("a", 2), replicated("b", 3, dependsOn=after("a"))]}
-BOTH = {"replicatedJobs": [replicated("a", 2), replicated("b", 3)]}
+DEPENDS = (
+    "JobSet",
+    {"replicatedJobs": [replicated_job("a", 2), replicated_job("b", 3, dependsOn=depends_on("a"))]},
+)
+BOTH = {"replicatedJobs": [replicated_job("a", 2), replicated_job("b", 3)]}
 RAY = {"headGroupSpec": TEMPLATE, "workerGroupSpecs": [{"groupName": "g", "replicas": 2, **TEMPLATE}]}
 MPI = {"mpiReplicaSpecs": {"Launcher": TEMPLATE, "Worker": {"replicas": 2, **TEMPLATE}}}
 SET = {"replicas": 3, **TEMPLATE}
@@ -101,8 +104,8 @@ SET = {"replicas": 3, **TEMPLATE}
     ],
 )
 def test_a_workload_is_a_gang_of_the_pods_that_are_made_at_once(line, quota, at_once, job_is_late):
-    world, jobs = Gang(gpus=at_once - 1), line_of(*line)
-    seen = [*jobs, workload(quota, **below(jobs[0])), *pods_of(jobs[-1], at_once)]
+    world, jobs = Gang(gpus=at_once - 1), owner_chain(*line)
+    seen = [*jobs, workload(quota, **owned_by(jobs[0])), *pods_of(jobs[-1], at_once)]
     world.see(*(reversed(seen) if job_is_late else seen))
     assert world.nodes_after_a_run() == []
     world.see(node("n", at_once))
@@ -110,12 +113,12 @@ def test_a_workload_is_a_gang_of_the_pods_that_are_made_at_once(line, quota, at_
 
 
 @pytest.mark.parametrize(("awaited", "phase"), [("Ready", "Running"), ("Complete", "Succeeded")])
-def test_a_later_replicated_job_starts_whole(awaited, phase):
-    parts = [replicated("a", 2), replicated("b", 3, dependsOn=after("a", awaited))]
+def test_replicated_job_with_depends_on_starts_all_or_nothing(awaited, phase):
+    parts = [replicated_job("a", 2), replicated_job("b", 3, dependsOn=depends_on("a", awaited))]
     world = Gang(gpus=4 if phase == "Running" else 2)
-    top, first = line_of(("JobSet", {"replicatedJobs": parts}), FIRST)
+    top, first = owner_chain(("JobSet", {"replicatedJobs": parts}), FIRST)
     second = job("Job", {"parallelism": 3, **TEMPLATE}, top, "x-b-0")
-    world.see(top, first, workload(5, **below(top)), *pods_of(first, 2, on="n", phase=phase))
+    world.see(top, first, workload(5, **owned_by(top)), *pods_of(first, 2, on="n", phase=phase))
     world.see(second, *pods_of(second, 3))  # the status of the JobSet is late
     assert world.nodes_after_a_run() == []
     world.see(node("n", 5))
@@ -134,19 +137,19 @@ def test_the_successor_in_a_pod_group_does_not_wait_for_a_member_that_has_succee
 
 @pytest.mark.parametrize("job_is_late", [False, True])
 @pytest.mark.parametrize("where", ["TrainJob", "JobSet", "Job", "Pod"])
-def test_an_annotation_lets_the_pods_of_a_workload_start_singly(where, job_is_late, sqlite_store):
-    world, jobs = Gang(gpus=1), line_of(("TrainJob", {}), ("JobSet", BOTH), FIRST)
+def test_gang_false_annotation_lets_workload_pods_start_individually(where, job_is_late, sqlite_store):
+    world, jobs = Gang(gpus=1), owner_chain(("TrainJob", {}), ("JobSet", BOTH), FIRST)
     for each in jobs:
         each["metadata"]["annotations"] = NO_GANG if each["kind"] == where else {}
-    seen = [*jobs, workload(5, **below(jobs[0])), *pods_of(jobs[-1], 2, NO_GANG if where == "Pod" else {})]
+    seen = [*jobs, workload(5, **owned_by(jobs[0])), *pods_of(jobs[-1], 2, NO_GANG if where == "Pod" else {})]
     world.see(*(reversed(seen) if job_is_late else seen))
     assert world.nodes_after_a_run() == ["n"]
     redacted = BytesIO()
-    redact_log(stored(world, sqlite_store).log, redacted, codes={}, spool=BytesIO)
+    redact_log(stored_cluster(world, sqlite_store).log, redacted, codes={}, spool=BytesIO)
     assert b'"ganger.dev/gang":"false"' in redacted.getvalue()
 
 
-def test_the_annotation_leaves_a_gang_with_labels_alone():
+def test_gang_false_annotation_does_not_affect_gang_declared_by_labels():
     world = Gang(gpus=3)
     world.see(*world.pods("p", annotations=NO_GANG))
     assert world.nodes_after_a_run() == []

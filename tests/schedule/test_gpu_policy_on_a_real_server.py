@@ -11,7 +11,7 @@ from ganger.cli.main import run
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.testing.manifests import Manifest, configuration, node, pod, priority_class
 from ganger.worker.clocks import wall_us
-from real_cluster.at_rest import reading, unrest
+from real_cluster.at_rest import open_log, unsettled
 from real_cluster.cluster import (
     RealCluster,
     condition_of,
@@ -39,7 +39,7 @@ class World:
     def __init__(self, cluster: RealCluster, stack: ExitStack, store: str = "ganger.db") -> None:
         self.cluster, self.create, self._stack = cluster, cluster.create, stack
         self.store = str(cluster.folder / store)
-        self.log = stack.enter_context(reading(self.store))
+        self.log = stack.enter_context(open_log(self.store))
         self._settings, self._scheduler = None, None
         self._start_times = count(wall_us() - 3600 * SECOND, SECOND)
         """A hold goes by the ages of Pods, which the API has in whole seconds."""
@@ -92,7 +92,9 @@ class World:
         return self.active(job)
 
     def rest(self) -> None:
-        wait_until(lambda: not unrest(self.log, self.cluster, self.cluster.objects("Pod")), "all is at rest")
+        wait_until(
+            lambda: not unsettled(self.log, self.cluster, self.cluster.objects("Pod")), "all is at rest"
+        )
 
     def fail(self, member: Manifest, replaced_in_s: int = 2) -> None:
         at = rfc3339(wall_us() + (replaced_in_s - JOB_BACKOFF_S) * SECOND)
@@ -215,7 +217,7 @@ def test_no_room_is_kept_for_a_job_that_has_failed(world: World) -> None:
     assert nodes_of(world.running("next", 1)) == {node_of(lost)}
 
 
-def test_kept_room_is_told_and_ends_when_the_job_is_being_deleted(world: World) -> None:
+def test_kept_capacity_emits_event_and_ends_when_job_is_being_deleted(world: World) -> None:
     world.nodes(2)
     world.create(job("ending", 2))
     lost, other = world.running("ending", 2)
@@ -228,7 +230,7 @@ def test_kept_room_is_told_and_ends_when_the_job_is_being_deleted(world: World) 
     assert nodes_of(world.running("next", 1)) == {node_of(lost)}
 
 
-def test_a_gang_goes_whole_for_a_pod_of_higher_priority(world: World) -> None:
+def test_whole_gang_is_preempted_for_one_higher_priority_pod(world: World) -> None:
     world.nodes(4)
     world.create(priority_class("high", 10), job("low", 4))
     members = world.running("low", 4)
@@ -238,7 +240,7 @@ def test_a_gang_goes_whole_for_a_pod_of_higher_priority(world: World) -> None:
     world.running("urgent", 1)
 
 
-def test_room_that_comes_back_is_for_the_gang_that_was_just_refused(world: World) -> None:
+def test_freed_capacity_goes_to_waiting_gang_before_new_lower_priority_job(world: World) -> None:
     world.create(node("n", gpu=2), priority_class("patient", 10, "Never"), job("first", gpu=2))
     first = world.running("first", 1)
     world.create(job("higher", 2, priority="patient"))
@@ -251,7 +253,7 @@ def test_room_that_comes_back_is_for_the_gang_that_was_just_refused(world: World
 
 
 @pytest.mark.parametrize("annotation", [REQUIRED, PREFERRED], ids=["required", "preferred"])
-def test_a_gang_of_labels_gets_one_rack(world: World, annotation: str) -> None:
+def test_label_declared_gang_with_topology_is_placed_in_one_rack(world: World, annotation: str) -> None:
     racks = {"n0": "a", "n1": "b", "n2": "c", "n3": "b", "n4": "d"}
     world.create(*(node(name, gpu=1 + (rack == "b"), labels={RACK: rack}) for name, rack in racks.items()))
     world.rest()
@@ -260,7 +262,7 @@ def test_a_gang_of_labels_gets_one_rack(world: World, annotation: str) -> None:
 
 
 @pytest.mark.parametrize("annotation", [REQUIRED, PREFERRED], ids=["required", "preferred"])
-def test_a_label_that_no_node_has_is_named(world: World, annotation: str) -> None:
+def test_pod_condition_names_topology_label_that_no_node_has(world: World, annotation: str) -> None:
     world.nodes(1 + (annotation == REQUIRED))
     world.create(job("typo", 2, metadata={"annotations": {annotation: "example.com/rak"}}))
     for each in world.refused("typo", 2):
@@ -271,7 +273,7 @@ def test_a_label_that_no_node_has_is_named(world: World, annotation: str) -> Non
 
 
 @pytest.mark.parametrize("world", [{"releaseShortGangAfter": "1s"}], ids=["1s"], indirect=True)
-def test_a_gang_that_stays_short_is_released_for_one_that_can_use_its_room(world: World) -> None:
+def test_gang_staying_below_minimum_is_evicted_for_gang_that_then_fits(world: World) -> None:
     world.nodes(3)
     world.create(job("short", 3))
     lost, *others = world.running("short", 3)

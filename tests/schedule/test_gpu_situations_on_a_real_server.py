@@ -83,7 +83,7 @@ def run_on(world: World, on: str, name: str, *, for_us: int = 0, gpu: int = 1) -
     return world.running(name, 1)[0]
 
 
-def held(world: World) -> dict[str, set[str]]:
+def held_nodes(world: World) -> dict[str, set[str]]:
     """The nodes that are held for each gang, according to the log."""
     world.log.refresh()
     found = active_reservations(world.log.state, wall_us())
@@ -91,7 +91,7 @@ def held(world: World) -> dict[str, set[str]]:
 
 
 @with_quick_holds
-def test_a_gang_behind_an_endless_job_lets_others_start_and_hold(world: World) -> None:
+def test_gang_blocked_by_endless_job_reserves_no_nodes_so_others_start(world: World) -> None:
     world.nodes(4, gpu=8)
     run_on(world, "n0", "endless", for_us=30 * 86_400 * SECOND)
     brief = [run_on(world, f"n{number}", f"brief{number}") for number in (1, 2)]
@@ -99,7 +99,7 @@ def test_a_gang_behind_an_endless_job_lets_others_start_and_hold(world: World) -
     world.refused("all", 4)
     world.create(job("two", 2, gpu=8))
     world.told(world.refused("two", 2)[0], "NodesHeld")
-    assert list(held(world)) == ["two"]
+    assert list(held_nodes(world)) == ["two"]
     world.cluster.finish(brief)
     world.running("two", 2)
     world.create(job("other", gpu=8))
@@ -107,7 +107,7 @@ def test_a_gang_behind_an_endless_job_lets_others_start_and_hold(world: World) -
 
 
 @with_quick_holds
-def test_the_executor_of_a_driver_that_is_in_the_way_starts(world: World) -> None:
+def test_executor_of_a_running_driver_may_use_nodes_held_for_a_gang(world: World) -> None:
     world.nodes(2, gpu=8)
     driver = run_on(world, "n0", "driver")
     world.create(job("all", 2, gpu=8))
@@ -122,7 +122,7 @@ def test_the_executor_of_a_driver_that_is_in_the_way_starts(world: World) -> Non
     world.running("all", 2)
 
 
-def test_a_gang_that_lacks_one_node_clears_one(world: World) -> None:
+def test_gang_that_lacks_one_node_preempts_pods_on_only_one_node(world: World) -> None:
     world.nodes(6, gpu=8)
     for number, (on, gpu) in enumerate([(0, 4), (0, 4), (1, 4), (1, 4), (2, 4), (2, 4), (3, 8)]):
         run_on(world, f"n{on}", f"low{number}", gpu=gpu)
@@ -178,7 +178,7 @@ def test_the_room_of_a_job_that_is_scaled_down_is_free_at_once(world: World) -> 
     assert nodes_of(world.running("next", 2)) == nodes_of(gone)
 
 
-def test_the_one_job_of_another_team_starts_when_the_first_ends(world: World) -> None:
+def test_freed_node_goes_to_other_namespace_before_backlog_of_busy_one(world: World) -> None:
     world.nodes(2)
     world.create(*(member("many", number) for number in range(16)))
     first, _ = world.running("many", 2)

@@ -78,7 +78,7 @@ def run_job(world, metrics, number):
     assert b"ganger_unstarted_jobs{" not in scrape(world, metrics)
 
 
-def reachable(roots, but):
+def count_reachable(roots, but):
     """How many objects of each type `roots` keep alive, without those behind `but`."""
     seen, found, todo = set(map(id, but)), Counter(), list(roots)
     while todo:
@@ -90,7 +90,7 @@ def reachable(roots, but):
 
 
 @pytest.mark.parametrize("policy", [None, GpuPolicy()], ids=["kube-scheduler", "gpu"])
-def test_nothing_stays_of_a_job_that_is_gone(sqlite_store, monkeypatch, request, policy):
+def test_scheduler_retains_no_objects_of_deleted_jobs(sqlite_store, monkeypatch, request, policy):
     request.addfinalizer(gc.enable)
     gc.disable()  # `ganger` sets a threshold that these Jobs do not reach
     for module, size in FIXED_SIZES:
@@ -120,12 +120,12 @@ def test_nothing_stays_of_a_job_that_is_gone(sqlite_store, monkeypatch, request,
             makers.Makers.of(world.cluster).known,
             reading._TRANSLATED,
         )
-        counts.append(reachable(roots, but=(sqlite_store, world.server, world.cluster.log)))
+        counts.append(count_reachable(roots, but=(sqlite_store, world.server, world.cluster.log)))
     assert {kind: more for kind, more in (counts[1] - counts[0]).items() if more >= 5} == {}
     assert len(copies) <= 1
 
 
-def test_a_position_that_is_used_again_is_read_again(sqlite_store):
+def test_manifest_cache_is_invalidated_when_the_log_rolls_back(sqlite_store):
     world = BindingWorld(EventLog(sqlite_store, "c"), {})
     world.add_pod("p")
     world.watch()

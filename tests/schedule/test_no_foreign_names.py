@@ -25,59 +25,59 @@ DISK = {"volumes": [{"name": "d", "gcePersistentDisk": {"pdName": "disk"}}]}
 CLAIM = {"resourceClaims": [{"name": "gpu", "resourceClaimName": "x"}]}
 
 
-def apart_from(*apps):
+def anti_affinity(*apps):
     selector = {"matchExpressions": [{"key": "app", "operator": "In", "values": list(apps)}]}
     term = {"labelSelector": selector, "namespaceSelector": {}, "topologyKey": HOST}
     return {"affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}}
 
 
-def theirs(name="zzpod", **fields):
+def foreign_pod(name="zzpod", **fields):
     return pod(name, namespace="zzteam", labels={"app": "db", "zzkey": "zzvalue"}, **fields)
 
 
-def in_theirs(manifest):
+def in_foreign_namespace(manifest):
     return volumes.with_metadata(manifest, namespace="zzteam")
 
 
-def ours(of_group=None, **fields):
+def own_gang(of_group=None, **fields):
     return [group("g", 1, **(of_group or {})), pod("g-0", group="g", labels={"app": "web"}, **fields)]
 
 
-def uses(claim):
+def claim_volume(claim):
     return {"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": claim}}]}
 
 
 STAYS = {"terminationGracePeriodSeconds": 3600}
 THEIR_VOLUME = volumes.volume("zzvolume", "local", claimRef={"namespace": "zzteam", "name": "zzclaim"})
 SITUATIONS = {
-    "resources": ([theirs(gpu=1)], ours(gpu=2)),
-    "resources of several": ([theirs(cpu=2000), theirs("zzother", cpu=2000)], ours(cpu=8000)),
+    "resources": ([foreign_pod(gpu=1)], own_gang(gpu=2)),
+    "resources of several": ([foreign_pod(cpu=2000), foreign_pod("zzother", cpu=2000)], own_gang(cpu=8000)),
     "resources reserved": (
-        [theirs(gpu=2, **STAYS)],
-        [theirs("zzurgent", gpu=2, **HIGH), *ours(gpu=1)],
+        [foreign_pod(gpu=2, **STAYS)],
+        [foreign_pod("zzurgent", gpu=2, **HIGH), *own_gang(gpu=1)],
     ),
-    "preemption": ([theirs(gpu=2, **STAYS)], ours(HIGH, gpu=2, **HIGH)),
-    "affinity of theirs": ([theirs(**apart_from("web", "zzapp"))], ours()),
-    "affinity of ours": ([theirs()], ours(**apart_from("db"))),
-    "ports": ([theirs(**PORT)], ours(**PORT)),
-    "topology": ([theirs(gpu=1)], ours(topology_constraint(HOST), gpu=2)),
-    "volumes on one disk": ([theirs(**DISK)], ours(**DISK)),
+    "preemption": ([foreign_pod(gpu=2, **STAYS)], own_gang(HIGH, gpu=2, **HIGH)),
+    "affinity of theirs": ([foreign_pod(**anti_affinity("web", "zzapp"))], own_gang()),
+    "affinity of ours": ([foreign_pod()], own_gang(**anti_affinity("db"))),
+    "ports": ([foreign_pod(**PORT)], own_gang(**PORT)),
+    "topology": ([foreign_pod(gpu=1)], own_gang(topology_constraint(HOST), gpu=2)),
+    "volumes on one disk": ([foreign_pod(**DISK)], own_gang(**DISK)),
     "volumes claimed": (
         [volumes.local_class(), THEIR_VOLUME],
-        [volumes.claim("x", "local"), *ours(**uses("x"))],
+        [volumes.claim("x", "local"), *own_gang(**claim_volume("x"))],
     ),
     "volumes attached": (
         [volumes.limit("n1", 1), volumes.volume("pv-zzold"), volumes.attachment("zzold", "n1")],
-        [*volumes.disk("x"), *ours(**uses("x"))],
+        [*volumes.disk("x"), *own_gang(**claim_volume("x"))],
     ),
     "resourceClaims": (
         [
             devices.resource("DeviceClass", "gpu"),
             devices.pool(devices.gpus(1)),
-            in_theirs(devices.claim("x")),
-            theirs(**CLAIM),
+            in_foreign_namespace(devices.claim("x")),
+            foreign_pod(**CLAIM),
         ],
-        [devices.claim("x"), *ours(HIGH, **CLAIM, **HIGH)],
+        [devices.claim("x"), *own_gang(HIGH, **CLAIM, **HIGH)],
     ),
 }
 
@@ -99,10 +99,10 @@ def test_the_cause_in_an_event_hides_the_other_tenant(sqlite_store, name):
 
 
 @needs_assets
-def test_a_real_server_gets_no_foreign_name(tmp_path):
+def test_events_and_pods_on_real_server_name_nothing_of_other_namespaces(tmp_path):
     with shared_cluster(tmp_path) as cluster, cluster.ganger(str(tmp_path / "ganger.db")):
         cluster.create(N1)
-        holder = theirs(gpu=1, node="n1", **apart_from("web", "zzapp"))
+        holder = foreign_pod(gpu=1, node="n1", **anti_affinity("web", "zzapp"))
         for path, body in (("namespaces", NAMESPACE), ("namespaces/zzteam/pods", holder)):
             assert cluster.client.post(f"/api/v1/{path}", json=body).is_success
         cluster.create(

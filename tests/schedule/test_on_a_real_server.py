@@ -11,7 +11,7 @@ import pytest
 from ganger.simulate.scenarios import Scenario, find_scenarios
 from ganger.testing.manifests import node, pod
 from real_cluster import two_jobs
-from real_cluster.at_rest import reading
+from real_cluster.at_rest import open_log
 from real_cluster.cluster import RealCluster, gang_labels, is_unschedulable, shared_cluster
 from real_cluster.labelled import LabelledRun, obstacles
 from support.api_servers.real_api_server import ASSETS, needs_assets, wait_until
@@ -36,7 +36,7 @@ def store(shared: RealCluster) -> str:
 
 @pytest.fixture(scope="module")
 def log(store: str):
-    with reading(store) as opened:
+    with open_log(store) as opened:
         yield opened
 
 
@@ -57,25 +57,27 @@ def cluster(shared: RealCluster) -> Iterator[RealCluster]:
 
 
 @needs_assets
-def test_under_kube_scheduler_each_job_holds_half(cluster: RealCluster, scheduler) -> None:
+def test_under_kube_scheduler_two_jobs_each_get_only_half_their_pods_bound(
+    cluster: RealCluster, scheduler
+) -> None:
     """ganger runs meanwhile, and leaves these Pods alone."""
     held = []
     with cluster.kube_scheduler():
-        two_jobs.under_kube_scheduler(cluster, lambda _, pods: held.append(two_jobs.holding(pods)))
+        two_jobs.under_kube_scheduler(cluster, lambda _, pods: held.append(two_jobs.gpus_by_job(pods)))
     assert held == [{"red": 2, "blue": 2}] * 2
 
 
 @needs_assets
 def test_under_ganger_the_jobs_run_one_after_the_other(cluster: RealCluster, scheduler) -> None:
     held = []
-    two_jobs.under_ganger(cluster, lambda _, pods: held.append(tuple(two_jobs.holding(pods).values())))
+    two_jobs.under_ganger(cluster, lambda _, pods: held.append(tuple(two_jobs.gpus_by_job(pods).values())))
     assert held in ([(0, 0), (4, 0), (0, 4), (0, 0)], [(0, 0), (0, 4), (4, 0), (0, 0)])
 
 
 @needs_assets
 @pytest.mark.sampled(every=16)
 @pytest.mark.parametrize("scenario", SCENARIOS, ids=lambda each: each.path.stem)
-def test_a_scenario_comes_out_as_in_a_simulated_cluster(
+def test_scenario_has_same_outcome_as_in_a_simulated_cluster(
     cluster: RealCluster, scheduler, log, scenario: Scenario
 ) -> None:
     """A step is meant as one batch. A run in which a busy machine has split one is of another scenario."""
@@ -87,7 +89,7 @@ def test_a_scenario_comes_out_as_in_a_simulated_cluster(
 
 
 @needs_assets
-def test_kubectl_and_prometheus_tell_of_a_refused_gang(cluster: RealCluster, scheduler) -> None:
+def test_unschedulable_gang_shows_in_kubectl_describe_and_metrics(cluster: RealCluster, scheduler) -> None:
     members = [pod(f"big-{i}", gpu=3, labels=gang_labels("big", 2), schedulerName="ganger") for i in range(2)]
     cluster.create(node("small", gpu=4), *members)
     cluster.wait_for(lambda pods: all(map(is_unschedulable, pods.values())), "both members are refused")
@@ -102,11 +104,13 @@ def test_kubectl_and_prometheus_tell_of_a_refused_gang(cluster: RealCluster, sch
     assert "cannot write" not in cluster.notes()
 
 
-def test_no_scenario_is_left_out_unnoticed() -> None:
+def test_at_least_78_scenarios_are_runnable_on_a_control_plane() -> None:
     assert len(SCENARIOS) >= 78
 
 
-def test_the_demo_says_what_to_install(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capsys) -> None:
+def test_demo_without_server_binaries_exits_2_with_install_hint(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capsys
+) -> None:
     monkeypatch.setattr("support.api_servers.real_api_server.ASSETS", str(tmp_path))
     assert two_jobs.main() == 2
     assert "kubernetes-server=1.34" in capsys.readouterr().err

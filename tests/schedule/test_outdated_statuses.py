@@ -77,7 +77,7 @@ STEPS = st.one_of(
 )
 
 
-def take(cluster, what, value, name):
+def apply_step(cluster, what, value, name):
     state = cluster.state
     running = [each for each in state.pods.values() if each.node and not each.terminal]
     waiting = [each for each in state.pods.values() if state.entity_of(each)]
@@ -109,7 +109,7 @@ def test_the_reported_statuses_equal_a_full_scan(steps):
     follower = Follower(cluster)
     follower.settle()
     for (what, value), settles in steps:
-        take(cluster, what, value, f"job-{next(numbers)}")
+        apply_step(cluster, what, value, f"job-{next(numbers)}")
         follower.turn()
         own = {name: values for name, (values, _) in follower.reported.items()}
         assert own == {name: values for name, (values, _) in follower.full_scan().items()}
@@ -120,7 +120,7 @@ def test_the_reported_statuses_equal_a_full_scan(steps):
                 assert follower.reported == expected
 
 
-def test_a_change_is_followed_without_a_look_at_each_waiting_job(monkeypatch):
+def test_outdated_status_is_found_without_checking_every_waiting_job(monkeypatch):
     follower, asked = Follower(cluster := with_a_hold(40)), []
     follower.settle()
     monkeypatch.setattr(
@@ -146,7 +146,7 @@ def test_a_short_break_between_two_holds_outdates_no_other_job():
     assert follower.settle() == []
 
 
-def test_a_reminder_is_spread_over_turns(monkeypatch):
+def test_refresh_of_all_statuses_is_batched_over_several_turns(monkeypatch):
     monkeypatch.setattr(outdated_statuses, "MAX_PER_TURN", 3)
     follower = Follower(with_a_hold(6))
     follower.settle()

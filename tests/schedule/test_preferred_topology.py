@@ -13,7 +13,7 @@ from ganger.schedule.desired_status import ignored_topology_message
 from ganger.store.files.importing import import_log
 from ganger.worker.cluster import Cluster
 from tests.schedule.test_gang_terms import KAI, RACK, Gang
-from tests.schedule.test_rules import manifest, node, stored
+from tests.schedule.test_rules import manifest, node, stored_cluster
 
 BLOCK = "example.com/block"
 OF_KAI = {KAI_PREFERRED: "rack", KAI_TOPOLOGY_NAME: "t"}
@@ -49,14 +49,14 @@ def gang_in_blocks(way):
 @pytest.mark.parametrize(
     "annotations", [{PREFERRED_TOPOLOGY: RACK}, OF_KAI, {KAI_PREFERRED: RACK, KAI: BLOCK}]
 )
-def test_annotations_and_a_redacted_log(sqlite_store, annotations, on_job):
+def test_preferred_topology_annotation_packs_gang_and_redacted_log_replays(sqlite_store, annotations, on_job):
     world = gang_in_blocks("labels")
     job = world.job(4, 0)
     job["metadata"] |= {"uid": "uid-job", "annotations": annotations if on_job else {}}
     world.see(*world.pods("p", annotations={} if on_job else annotations), job)
     assert world.nodes_after_a_run() == ["bc", "bc", "bd", "bd"]
     assert ignored_topology_message(world.state, world.pod("p0")) == ""
-    cluster, file = stored(world, sqlite_store), BytesIO()
+    cluster, file = stored_cluster(world, sqlite_store), BytesIO()
     redact_log(cluster.log, file, codes={}, spool=BytesIO)
     assert b"rack" not in file.getvalue()
     file.seek(0)
@@ -65,7 +65,7 @@ def test_annotations_and_a_redacted_log(sqlite_store, annotations, on_job):
 
 
 @pytest.mark.parametrize("parts", [[], [{"name": "x", "minMember": 2}, {"name": "y", "minMember": 2}]])
-def test_a_pod_group_of_kai(parts):
+def test_preferred_topology_of_kai_pod_group_packs_gang_into_one_block(parts):
     world = gang_in_blocks("KAI")
     world.see(
         manifest(
@@ -78,7 +78,7 @@ def test_a_pod_group_of_kai(parts):
     assert world.nodes_after_a_run() == ["bc", "bc", "bd", "bd"]
 
 
-def test_the_preference_of_a_subgroup_does_not_keep_another_from_starting():
+def test_preferred_topology_of_one_subgroup_does_not_block_another():
     world = gang_in_blocks("KAI")
     parts = [{"name": "x", "minMember": 3, **CONSTRAINT}, {"name": "y", "minMember": 3}]
     world.see(manifest("scheduling.run.ai/v2alpha2", "PodGroup", "g", {"subGroups": parts}))

@@ -20,18 +20,18 @@ from support.running.replicas import World
 from support.stores.leasing import current_lease
 
 
-def verdict(client):
+def readiness_of(client):
     """The status of `/readyz`, the leader's metric, and the reasons whose metric is 1."""
     text = client.get("/metrics").text
     reasons = re.findall(r'^ganger_scheduler_blocked{.*reason="(\w+)"} 1', text, re.MULTILINE)
     return client.get("/readyz").status_code, 'name="ganger"} 1.0' in text, *reasons
 
 
-def until(client, *expected):
-    wait_until(lambda: verdict(client) == expected, f"the replica says {expected}")
+def wait_for_readiness(client, *expected):
+    wait_until(lambda: readiness_of(client) == expected, f"the replica says {expected}")
 
 
-def port_of(process):
+def metrics_client(process):
     return TestClient(metrics_app("default", process.follower.progress, scheduler=process.follower.figures))
 
 
@@ -50,16 +50,18 @@ def world(tmp_path, monkeypatch):
         yield World(server, tmp_path)
 
 
-def test_each_fault_of_a_leader_is_told_once_and_so_is_its_end(world, sqlite_path, monkeypatch, caplog):
+def test_leader_fault_fails_readyz_and_its_start_and_end_are_logged_once(
+    world, sqlite_path, monkeypatch, caplog
+):
     with world.running(sqlite_path) as leader:
-        port, server, full = port_of(leader), world.server, raising(StoreFull("the disk is full"))
+        port, server, full = metrics_client(leader), world.server, raising(StoreFull("the disk is full"))
         faults = [
             ("binding", "pods/binding", server, "missing_rights", {"create pods/binding"}),
             ("store", "the disk is full", leader.cluster.log, "append_all", full),
             ("store", "the disk is full", leader.cluster.log.store, "writing", full),
             ("name", "no leases today", server, "_lease", lambda *_: (500, {"message": "no leases today"})),
         ]
-        until(port, 200, True)
+        wait_for_readiness(port, 200, True)
         assert caplog.messages == ["this replica leads"]
         for number, (reason, text, *fault) in enumerate(faults):
             caplog.clear()
@@ -67,45 +69,47 @@ def test_each_fault_of_a_leader_is_told_once_and_so_is_its_end(world, sqlite_pat
                 patch.setattr(*fault)
                 server.put(POD, pod(f"p{number}"))
                 leader.ahead_s += 10 * (reason == "name")  # a Lease is trusted for so long
-                until(port, 503, False, reason)
+                wait_for_readiness(port, 503, False, reason)
                 wait_until(lambda text=text: text in port.get("/readyz").text, "/readyz has the error")
                 wait_until(lambda: "cannot bind" in caplog.text, "the fault is told")
-            until(port, 200, True)
+            wait_for_readiness(port, 200, True)
             wait_until(lambda: "can bind again" in caplog.text, "its end is told")
             assert caplog.text.count(f"cannot bind ({reason})") == caplog.text.count("can bind again") == 1
 
 
-def test_a_loop_that_hangs_leaves_no_old_metrics(world, sqlite_path, monkeypatch):
-    with world.running(sqlite_path) as leader, port_of(leader) as port:
-        until(port, 200, True)
+def test_hung_scheduling_loop_fails_readyz_and_clears_leader_metric(world, sqlite_path, monkeypatch):
+    with world.running(sqlite_path) as leader, metrics_client(leader) as port:
+        wait_for_readiness(port, 200, True)
         monkeypatch.setattr("ganger.schedule.watchdog.HUNG_TIMEOUT_S", 1)
         with leader.cluster.lock:
-            until(port, 503, False, "hung")
+            wait_for_readiness(port, 503, False, "hung")
 
 
 def test_a_standby_is_ready_only_if_it_could_take_over(world, sqlite_path, monkeypatch):
     with world.running(sqlite_path) as leader:
-        until(port_of(leader), 200, True)
+        wait_for_readiness(metrics_client(leader), 200, True)
         with world.running(sqlite_path) as standby:
             for reason, *fault in (
                 ("store", standby.cluster.log.store, "writing", raising(StoreReadOnly("read-only"))),
                 ("cluster", world.server, "missing_rights", {"watch jobs"}),
                 ("cluster", world.server, "answer", lambda *_: (401, {"message": "Unauthorized"})),
             ):
-                until(port := port_of(standby), 200, False)
+                wait_for_readiness(port := metrics_client(standby), 200, False)
                 with monkeypatch.context() as patch:
                     patch.setattr(*fault)
-                    until(port, 503, False, reason)
+                    wait_for_readiness(port, 503, False, reason)
 
 
-def test_the_lease_goes_to_a_replica_that_can_use_it(world, sqlite_store, sqlite_path, monkeypatch):
+def test_standby_takes_over_the_lease_only_once_it_is_able_to_bind(
+    world, sqlite_store, sqlite_path, monkeypatch
+):
     with world.running(sqlite_path) as first:
-        until(port_of(first), 200, True)
+        wait_for_readiness(metrics_client(first), 200, True)
         with world.running(sqlite_path) as second:
             lease = current_lease(sqlite_store, "default")
             world.server.missing_rights = {"create pods/binding"}
             for replica in (first, second):
-                until(port_of(replica), 503, False, "binding")
+                wait_for_readiness(metrics_client(replica), 503, False, "binding")
             for _ in range(3):
                 second.ahead_s += TTL_S
                 wait_until(lambda: second.follower.progress.idle_s() > 0.2, "the standby rests")
@@ -113,25 +117,25 @@ def test_the_lease_goes_to_a_replica_that_can_use_it(world, sqlite_store, sqlite
             assert current_lease(sqlite_store, "default") == lease, "no replica is fit"
             monkeypatch.setattr(first.follower.progress, "idle_s", lambda: 60)  # as if it hung
             world.server.missing_rights = set()
-            until(port_of(second), 200, True)
+            wait_for_readiness(metrics_client(second), 200, True)
 
 
-def test_a_term_that_cannot_begin_is_tried_again(world, sqlite_path, monkeypatch):
+def test_replica_retries_becoming_leader_after_cluster_was_unreachable(world, sqlite_path, monkeypatch):
     monkeypatch.setattr("ganger.schedule.scheduler.TRY_EVERY_S", 0.5)
     with monkeypatch.context() as patch:
         patch.setattr("ganger.record.recorder.fetch_cluster_uid", raising(Unreachable("cut off")))
         with world.running(sqlite_path) as replica:
-            until(port_of(replica), 503, False, "cluster")
+            wait_for_readiness(metrics_client(replica), 503, False, "cluster")
             patch.undo()
-            until(port_of(replica), 200, True)
+            wait_for_readiness(metrics_client(replica), 200, True)
 
 
 @pytest.mark.parametrize(("given", "lasts_s"), [(3600, 3600), (-1, 15), ("long", 15)])
-def test_the_lease_of_another_holder_lasts_as_long_as_it_says(world, sqlite_path, given, lasts_s):
+def test_replica_waits_lease_duration_seconds_before_taking_foreign_lease(world, sqlite_path, given, lasts_s):
     spec = {"holderIdentity": "other", "leaseDurationSeconds": given}
     world.server.lease = {"metadata": {"resourceVersion": "1"}, "spec": spec}
     with world.running(sqlite_path) as replica:
-        port = port_of(replica)
+        port = metrics_client(replica)
         wait_until(lambda: f"waiting up to {lasts_s}s" in port.get("/readyz").text, "it waits")
 
         def is_taken():
@@ -160,7 +164,7 @@ def refusing(cluster, group, resource):
 
 
 @needs_assets
-def test_an_admission_policy_refuses_the_lease_and_then_all_bindings(tmp_path):
+def test_readyz_fails_while_admission_policy_denies_lease_or_bindings(tmp_path):
     store = str(tmp_path / "ganger.db")
 
     def port(number):
@@ -174,18 +178,18 @@ def test_an_admission_policy_refuses_the_lease_and_then_all_bindings(tmp_path):
         port(0) as leader,
     ):
         cluster.create(node("n1"))
-        until(leader, 200, True)
+        wait_for_readiness(leader, 200, True)
         with cluster.ganger(store, "--metrics-port", "0"), port(1) as standby:
-            until(standby, 200, False)
+            wait_for_readiness(standby, 200, False)
             assert "cannot" not in cluster.notes()
             with refusing(cluster, "coordination.k8s.io", "leases"):
-                until(standby, 503, False, "name")
-                until(leader, 503, False, "name")
+                wait_for_readiness(standby, 503, False, "name")
+                wait_for_readiness(leader, 503, False, "name")
                 told = r"cannot bind \(name\): .*ValidatingAdmissionPolicy 'no-leas'"
                 wait_until(lambda: re.search(told, cluster.notes()), "the output names the policy")
         with refusing(cluster, "", "pods/binding"):
-            until(leader, 200, True)
+            wait_for_readiness(leader, 200, True)
             cluster.create(pod("p", schedulerName="ganger"))
-            until(leader, 503, False, "binding")
+            wait_for_readiness(leader, 503, False, "binding")
         cluster.wait_for(lambda pods: node_of(pods["p"]), "the Pod is bound")
-        until(leader, 200, True)
+        wait_for_readiness(leader, 200, True)

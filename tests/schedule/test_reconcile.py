@@ -14,7 +14,7 @@ REFUSED = {"conditions": [{"type": "PodScheduled", "status": "False", "reason": 
 DRAINED = {"conditions": [{"type": "DisruptionTarget", "status": "True", "reason": "EvictionByEvictionAPI"}]}
 
 
-def shown(on=None, *, scheduler="ganger", status=None, uid="u1", change="MODIFIED", **labels):
+def observed_pod(on=None, *, scheduler="ganger", status=None, uid="u1", change="MODIFIED", **labels):
     body = pod("a", cpu=1, node=on, labels=labels)
     body["metadata"] |= {"uid": uid, "namespace": "default"}
     body["spec"]["schedulerName"] = scheduler
@@ -37,20 +37,32 @@ class Record:
 @pytest.mark.parametrize(
     ("observations", "told", "on", "is_assumed"),
     [
-        ([shown("n1")], "BindingCompleted", "n1", False),
-        ([shown("n2")], "BindingFailed PodPlaced", "n2", False),
-        ([shown("n1", new="label")], "BindingCompleted PodUpdated", "n1", False),
-        ([shown("n2", new="label")], "BindingFailed PodPlaced PodUpdated", "n2", False),
-        ([shown("n1"), shown("n1", status={"phase": "Running"})], "BindingCompleted PodUpdated", "n1", False),
-        ([shown(new="label")], "PodUpdated", "n1", True),
-        ([shown(status=REFUSED | {"nominatedNodeName": "n2"})], "", "n1", True),
-        ([shown(status=DRAINED)], "VerdictObserved", "n1", True),
-        ([shown(uid="u2"), shown("n2", uid="u2")], "PodDeleted PodAdded PodPlaced", "n2", False),
+        ([observed_pod("n1")], "BindingCompleted", "n1", False),
+        ([observed_pod("n2")], "BindingFailed PodPlaced", "n2", False),
+        ([observed_pod("n1", new="label")], "BindingCompleted PodUpdated", "n1", False),
+        ([observed_pod("n2", new="label")], "BindingFailed PodPlaced PodUpdated", "n2", False),
+        (
+            [observed_pod("n1"), observed_pod("n1", status={"phase": "Running"})],
+            "BindingCompleted PodUpdated",
+            "n1",
+            False,
+        ),
+        ([observed_pod(new="label")], "PodUpdated", "n1", True),
+        ([observed_pod(status=REFUSED | {"nominatedNodeName": "n2"})], "", "n1", True),
+        ([observed_pod(status=DRAINED)], "VerdictObserved", "n1", True),
+        (
+            [observed_pod(uid="u2"), observed_pod("n2", uid="u2")],
+            "PodDeleted PodAdded PodPlaced",
+            "n2",
+            False,
+        ),
     ],
 )
-def test_only_the_watch_ends_a_binding(sqlite_store, observations, told, on, is_assumed):
+def test_assumed_pod_binding_completes_or_fails_by_node_seen_in_watch(
+    sqlite_store, observations, told, on, is_assumed
+):
     record = Record(sqlite_store)
-    record.told(shown())
+    record.told(observed_pod())
     assert Decider(record.cluster).decide_due()
     assert record.told(*observations) == told
     state = record.cluster.state
@@ -60,7 +72,7 @@ def test_only_the_watch_ends_a_binding(sqlite_store, observations, told, on, is_
 @pytest.mark.parametrize(
     ("scheduler", "told"), [("ganger", "PodAdded"), ("other", "PodAdded VerdictObserved PodNominated")]
 )
-def test_only_what_other_schedulers_write_is_news(sqlite_store, scheduler, told):
+def test_condition_and_nomination_are_logged_only_for_other_schedulers_pods(sqlite_store, scheduler, told):
     nominated = REFUSED | {"nominatedNodeName": "n1"}
-    observations = shown(scheduler=scheduler), shown(scheduler=scheduler, status=nominated)
+    observations = observed_pod(scheduler=scheduler), observed_pod(scheduler=scheduler, status=nominated)
     assert Record(sqlite_store).told(*observations) == told

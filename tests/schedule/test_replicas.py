@@ -22,8 +22,8 @@ from support.api_servers.binding_api_server import BindingApiServer
 from support.commands.cli_world import Ganger
 from support.objects.build import pod
 from support.running.replicas import World
-from support.stores.growing import wait_for
 from support.stores.leasing import current_lease
+from support.stores.waiting import wait_for
 
 
 @pytest.fixture
@@ -34,7 +34,7 @@ def world(tmp_path, monkeypatch):
         yield World(server, tmp_path)
 
 
-def test_a_record_is_taken_over_with_its_past_and_only_own_pods_are_bound(world, sqlite_path):
+def test_scheduler_continues_a_recorders_log_and_binds_only_its_own_pods(world, sqlite_path):
     world.add_gang("a")
     world.add_gang("other", "default-scheduler")
     with world.running(sqlite_path, schedules=False) as recorder:
@@ -50,7 +50,7 @@ def test_a_record_is_taken_over_with_its_past_and_only_own_pods_are_bound(world,
     assert world.server.lease["spec"]["holderIdentity"] == ""
 
 
-def test_a_recorder_waits_for_the_end_of_a_scheduler_and_gives_its_pods_up(world, sqlite_path):
+def test_recorder_is_rejected_while_scheduler_runs_then_unassumes_its_pods(world, sqlite_path):
     world.server.takes_bindings = False
     world.add_gang("a")
     with world.running(sqlite_path) as replica:
@@ -65,7 +65,7 @@ def test_a_recorder_waits_for_the_end_of_a_scheduler_and_gives_its_pods_up(world
         assert [each.node for each in recorder.cluster.state.pods.values()] == [None, None]
 
 
-def test_the_other_replica_waits_and_binds_what_the_first_has_committed(world, postgres_url):
+def test_standby_takes_over_and_binds_pods_that_old_leader_assumed(world, postgres_url):
     world.server.takes_bindings = False
     world.add_gang("a")
     with world.running(postgres_url) as first:
@@ -80,7 +80,7 @@ def test_the_other_replica_waits_and_binds_what_the_first_has_committed(world, p
             assert second.types().count("PodAssumed") == 2
 
 
-def test_a_leader_that_was_taken_for_dead_waits_and_can_lead_again(world, postgres_url):
+def test_leader_that_lost_its_lease_stands_by_and_can_lead_again(world, postgres_url):
     world.add_gang("a")
     with world.running(postgres_url) as first:
         first.until_bound("a0", "a1")
@@ -101,7 +101,7 @@ def test_a_leader_that_was_taken_for_dead_waits_and_can_lead_again(world, postgr
     assert sorted(world.server.bindings) == ["a0", "a1", "b0", "b1", "c0", "c1"]
 
 
-def test_a_leader_that_the_store_has_forgotten_is_not_taken_for_another_scheduler(world, sqlite_path):
+def test_replica_waits_out_lease_of_unknown_old_leader_and_then_binds(world, sqlite_path):
     world.add_gang("a")
     versions = count(1)
 
@@ -115,7 +115,7 @@ def test_a_leader_that_the_store_has_forgotten_is_not_taken_for_another_schedule
         replica.until_bound("a0", "a1")
 
 
-def test_the_lease_fences_the_pages_of_a_recorder(store):
+def test_record_writer_with_stale_lease_epoch_cannot_write(store):
     cluster = Cluster.open(store, "default", clock=SystemClock())
     lease = acquire(store, "default", "old")
     writer = RecordWriter(cluster, "uid", epoch=lease.epoch)
@@ -127,7 +127,7 @@ def test_the_lease_fences_the_pages_of_a_recorder(store):
     assert cluster.log.head().position == 1
 
 
-def test_a_paused_leader_sends_nothing_before_it_has_asked_the_store(sqlite_store):
+def test_paused_leader_stops_trusting_its_lease_before_another_takes_it(sqlite_store):
     now = [0.0]
     old, new = (LeaderCandidate(sqlite_store, "default", name, lambda: now[0]) for name in ("old", "new"))
     lead = old.try_acquire_lease()
@@ -142,7 +142,7 @@ def test_a_paused_leader_sends_nothing_before_it_has_asked_the_store(sqlite_stor
         lead.raise_if_lost()
 
 
-def test_without_the_store_nothing_is_bound(world, sqlite_path, monkeypatch):
+def test_no_pod_is_bound_while_the_store_is_unavailable(world, sqlite_path, monkeypatch):
     world.add_gang("a")
     with world.running(sqlite_path) as replica:
         replica.until_bound("a0", "a1")
@@ -160,7 +160,7 @@ def test_without_the_store_nothing_is_bound(world, sqlite_path, monkeypatch):
         replica.until_bound("b0", "b1")
 
 
-def test_a_scheduler_of_the_same_name_with_another_store_ends(world, sqlite_path, tmp_path):
+def test_second_scheduler_with_same_name_but_another_store_exits(world, sqlite_path, tmp_path):
     world.server.takes_bindings = False
     world.add_gang("a")
     with world.running(sqlite_path) as first:
@@ -184,7 +184,9 @@ def test_a_scheduler_of_the_same_name_with_another_store_ends(world, sqlite_path
         ([], set(), "is a record of another cluster"),
     ],
 )
-def test_bad_input_gets_one_line(world, sqlite_store, sqlite_path, capsys, monkeypatch, words, missing, told):
+def test_schedule_with_bad_flags_rights_or_store_prints_one_line_error(
+    world, sqlite_store, sqlite_path, capsys, monkeypatch, words, missing, told
+):
     world.server.missing_rights = missing
     if not missing:
         RecordWriter(Cluster.open(sqlite_store, "default", clock=SystemClock()), "another")
@@ -220,7 +222,9 @@ def test_a_configuration_is_logged_before_the_next_decision_if_it_differs(
     assert replica.cluster.state.config == configs[-1].for_scheduler("ganger")
 
 
-def test_replicas_with_different_files_do_not_take_turns(world, sqlite_store, sqlite_path, caplog):
+def test_standby_with_different_config_does_not_overwrite_it_on_takeover(
+    world, sqlite_store, sqlite_path, caplog
+):
     lease = acquire(sqlite_store, "default", "one that goes")
     with world.running(sqlite_path, config=GPU) as one, world.running(sqlite_path, config=OLDEST) as other:
         release(sqlite_store, {lease: UNSETTLED})
@@ -242,7 +246,9 @@ def test_replicas_with_different_files_do_not_take_turns(world, sqlite_store, sq
         ("profiles: [{plugins: {filter: {enabled: [{name: Mine}]}}}]", "no installed package has it"),
     ],
 )
-def test_a_bad_file_gets_one_line_and_makes_no_store(world, tmp_path, capsys, monkeypatch, text, told):
+def test_invalid_config_file_prints_one_line_error_and_creates_no_store(
+    world, tmp_path, capsys, monkeypatch, text, told
+):
     file, store = tmp_path / "config.yaml", tmp_path / "new.db"
     file.write_text(f"apiVersion: kubescheduler.config.k8s.io/v1\nkind: KubeSchedulerConfiguration\n{text}\n")
     error = Ganger(capsys, monkeypatch).error(

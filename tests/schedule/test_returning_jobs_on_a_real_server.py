@@ -26,7 +26,7 @@ def world(tmp_path: Path) -> Iterator[World]:
         assert run(["--store", world.store, "replay"]) == 0
 
 
-def test_an_evicted_gang_goes_before_its_peers(world: World) -> None:
+def test_preempted_gang_restarts_before_waiting_jobs_of_equal_priority(world: World) -> None:
     """Its new Pods come after a backoff of 20 seconds. Both peers are smaller, and have waited for longer."""
     world.nodes(2, gpu=8)
     world.create(job("train", 2, gpu=8))

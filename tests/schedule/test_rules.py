@@ -30,7 +30,7 @@ from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.objects import build
 from support.objects.build import VIRTUAL_START_US
-from support.objects.claiming import using
+from support.objects.claiming import claim_refs
 from support.objects.devices import claim, request, resource
 
 DENIED = 'admission webhook "no.example.com" denied the request'
@@ -70,7 +70,7 @@ def gang(name, size, **more):
     return [member(f"{name}-{number}", size, **more) for number in range(size)]
 
 
-class Scheduled:
+class SchedulerWorld:
     """A log with one node, and a cycle that runs when it is asked to."""
 
     def __init__(self, gpus=4, schedules=("ganger",), evicts_others=False):
@@ -118,8 +118,8 @@ class Scheduled:
 
 
 @pytest.mark.parametrize("completed", [False, True])
-def test_the_watch_shows_our_node_and_the_end_frees_it(completed):
-    world = Scheduled(gpus=1)
+def test_watch_confirms_binding_and_succeeded_pod_frees_its_node(completed):
+    world = SchedulerWorld(gpus=1)
     world.see(pod("a"), pod("b"))
     assert world.run() == ["a"]
     if completed:
@@ -131,8 +131,8 @@ def test_the_watch_shows_our_node_and_the_end_frees_it(completed):
 
 
 @pytest.mark.parametrize("completed", [False, True])
-def test_an_older_manifest_takes_no_node_away(completed):
-    world = Scheduled()
+def test_stale_pod_update_without_node_name_does_not_undo_placement(completed):
+    world = SchedulerWorld()
     world.see(pod("a"))
     world.run()
     if completed:
@@ -141,8 +141,8 @@ def test_an_older_manifest_takes_no_node_away(completed):
     assert (world.pod("a").node, bool(world.state.assumed), world.run()) == ("n", not completed, [])
 
 
-def test_a_manifest_with_the_node_completes_the_binding():
-    world = Scheduled()
+def test_pod_update_with_node_name_completes_the_binding():
+    world = SchedulerWorld()
     world.see(pod("a"))
     world.run()
     world.see(pod("a", on="n", labels={"new": "label"}))
@@ -150,10 +150,10 @@ def test_a_manifest_with_the_node_completes_the_binding():
 
 
 def test_a_takeover_counts_the_gpus_that_running_pods_request_and_claim():
-    world = Scheduled(schedules=())
+    world = SchedulerWorld(schedules=())
     world.add(ev.SchedulerConfigured(gpu=GpuPolicy()))
     claiming = pod("claims", on="n")
-    claiming["spec"]["resourceClaims"] = using("three")
+    claiming["spec"]["resourceClaims"] = claim_refs("three")
     three = claim("three", request(count=3))
     three["metadata"] |= {"namespace": "default", "uid": "claim"}
     of_gpus = resource("DeviceClass", "gpu")
@@ -163,8 +163,8 @@ def test_a_takeover_counts_the_gpus_that_running_pods_request_and_claim():
     assert world.state.gpu.in_use == copy_state(world.state).gpu.in_use == {"default": 5}
 
 
-def test_the_queue_follows_a_takeover_and_its_end():
-    world = Scheduled(schedules=())
+def test_queue_has_only_own_pods_while_scheduling_and_all_when_recording():
+    world = SchedulerWorld(schedules=())
     world.see(pod("ours"), pod("theirs", scheduler="default-scheduler"))
     world.add(*world.state.observed.scheduler_change_events(("ganger",)))
     assert world.run() == ["ours"]
@@ -174,8 +174,8 @@ def test_the_queue_follows_a_takeover_and_its_end():
 
 
 @pytest.mark.parametrize("allowed", [False, True])
-def test_pods_of_others_are_victims_only_if_that_is_allowed(allowed):
-    world = Scheduled(gpus=1, evicts_others=allowed)
+def test_pods_of_other_schedulers_are_preempted_only_if_allowed(allowed):
+    world = SchedulerWorld(gpus=1, evicts_others=allowed)
     world.see(pod("theirs", scheduler="default-scheduler", on="n"), pod("ours", priority=9))
     world.run()
     assert bool(world.state.evicted) is allowed
@@ -183,7 +183,7 @@ def test_pods_of_others_are_victims_only_if_that_is_allowed(allowed):
 
 @pytest.mark.parametrize("minimum", [1, 2])
 def test_a_gang_with_two_scheduler_names_is_not_bound(minimum):
-    world = Scheduled()
+    world = SchedulerWorld()
     world.see(member("g-0", minimum), member("g-1", minimum, scheduler="other"))
     assert world.run() == []
     assert "same .spec.schedulerName" in world.reason("g-0")
@@ -211,8 +211,8 @@ WAYS = [
 
 
 @pytest.mark.parametrize(("make", "api_version"), WAYS)
-def test_a_gang_starts_whole_and_counts_what_its_job_has_done(make, api_version):
-    world = Scheduled()
+def test_gang_starts_whole_and_counts_succeeded_pods_of_the_same_job(make, api_version):
+    world = SchedulerWorld()
     world.see(make("g-0", owner="job"))
     if api_version:
         assert (world.run(), world.reason("g-0")) == ([], "pod group default/g not found in workload forest")
@@ -229,8 +229,8 @@ def test_a_gang_starts_whole_and_counts_what_its_job_has_done(make, api_version)
     assert world.run() == ["g-2"]
 
 
-def test_a_name_that_is_used_again_has_the_new_minimum():
-    world = Scheduled()
+def test_reused_gang_name_takes_the_minimum_of_its_new_pods():
+    world = SchedulerWorld()
     world.see(member("g-old", 1, on="n", phase="Succeeded"), member("g-0", 3))
     assert world.run() == []
     world.see(member("g-1", 3), member("g-2", 3))
@@ -239,8 +239,8 @@ def test_a_name_that_is_used_again_has_the_new_minimum():
 
 @pytest.mark.parametrize("text", ["two", "0", "-1", ""])
 @pytest.mark.parametrize("bad_first", [False, True])
-def test_an_unreadable_minimum_binds_nothing_and_is_told(text, bad_first):
-    world, pods = Scheduled(), [member("g-0", 1), member("g-1", text)]
+def test_invalid_minimum_label_blocks_gang_and_shows_in_pod_condition(text, bad_first):
+    world, pods = SchedulerWorld(), [member("g-0", 1), member("g-1", text)]
     world.see(*(pods[::-1] if bad_first else pods))
     assert world.run() == []
     assert f'pod g-1: metadata.labels[{GANG_MINIMUM}]: Invalid value: "{text}"' in world.reason("g-0")
@@ -248,15 +248,15 @@ def test_an_unreadable_minimum_binds_nothing_and_is_told(text, bad_first):
     assert len(world.run()) == 2
 
 
-def test_an_unreadable_size_binds_nothing_and_is_told():
-    world = Scheduled()
+def test_invalid_lws_size_annotation_blocks_gang_and_shows_in_condition():
+    world = SchedulerWorld()
     world.see(_in_set("g-0", size="two"))
     assert world.run() == []
     assert "annotations[leaderworkerset.sigs.k8s.io/size]: must be a whole number" in world.reason("g-0")
 
 
-def test_the_two_labels_go_before_a_workload_of_kueue():
-    world = Scheduled()
+def test_gang_labels_take_precedence_over_a_kueue_workload():
+    world = SchedulerWorld()
     job = {"apiVersion": "batch/v1", "kind": "Job", "name": "job", "uid": "job", "controller": True}
     spec = {"podSets": [{"name": "main", "count": 4, "template": {"spec": {}}}]}
     world.see(manifest("kueue.x-k8s.io/v1beta1", "Workload", "job-1", spec, ownerReferences=[job]))
@@ -264,8 +264,8 @@ def test_the_two_labels_go_before_a_workload_of_kueue():
     assert world.run() == ["g-0", "g-1"]
 
 
-def test_the_pause_after_a_refusal_grows():
-    world, pauses = Scheduled(), []
+def test_backoff_grows_with_each_failed_binding():
+    world, pauses = SchedulerWorld(), []
     world.see(*gang("g", 3))
     for _ in range(4):
         world.refuse(*world.run())
@@ -276,14 +276,14 @@ def test_the_pause_after_a_refusal_grows():
 
 
 def test_a_gang_that_is_always_refused_starves_no_other():
-    world = Scheduled(gpus=2)
+    world = SchedulerWorld(gpus=2)
     world.see(*gang("bad", 2, priority=9), *gang("good", 2))
     world.refuse(*world.run())
     assert world.run() == ["good-0", "good-1"]
 
 
 def short_gang():
-    world = Scheduled(gpus=2)
+    world = SchedulerWorld(gpus=2)
     world.see(*gang("g", 2), pod("other"))
     assert world.run() == ["g-0", "g-1"]
     world.see(member("g-0", 2, on="n"))
@@ -291,14 +291,14 @@ def short_gang():
     return world
 
 
-def test_a_short_gang_is_retried_first_but_not_for_ever():
+def test_partly_bound_gang_is_retried_first_once_then_yields_to_others():
     world = short_gang()
     assert world.run() == ["g-1"]
     world.refuse("g-1")
     assert world.run() == ["other"]
 
 
-def stored(world, store):
+def stored_cluster(world, store):
     """The log of `world`, in which no time has passed, as a cluster."""
     cluster = Cluster.open(store, "default", clock=VirtualClock(VIRTUAL_START_US))
     for payloads in world.log:
@@ -314,13 +314,13 @@ def codes_of(cluster, kind, name):
     return [each.code for each in told.findings if not each.code.endswith("notRead")]
 
 
-def test_why_names_the_cause(sqlite_store):
+def test_why_reports_binding_resource_and_minimum_findings_from_the_log(sqlite_store):
     world = short_gang()
     world.run()
     world.refuse("g-1")
     world.see(*gang("big", 3), member("odd-0", "two"), pod("theirs", scheduler="default-scheduler"))
     world.run()
-    cluster = stored(world, sqlite_store)
+    cluster = stored_cluster(world, sqlite_store)
     assert codes_of(cluster, "podgroup", "g") == ["binding.failed", "binding.short"]
     assert codes_of(cluster, "podgroup", "big")[0] == "scheduling.resources"
     assert why(cluster, kind_named("podgroup"), "default/big").attempt is not None
@@ -339,20 +339,24 @@ def test_why_names_the_cause(sqlite_store):
     ],
 )
 @pytest.mark.parametrize("asked", ["pod/g-0", "podgroup/g"])
-def test_why_names_the_flag_that_would_let_it_preempt(sqlite_store, asked, scheduler, priority, size, helps):
-    world = Scheduled(gpus=2)
+def test_why_suggests_preempt_others_flag_only_if_it_would_start_the_gang(
+    sqlite_store, asked, scheduler, priority, size, helps
+):
+    world = SchedulerWorld(gpus=2)
     world.see(pod("low", scheduler=scheduler, on="n"), *gang("g", size, priority=priority))
     world.run()
     kind, name = asked.split("/")
-    told = why(stored(world, sqlite_store), kind_named(kind), f"default/{name}", budget=SearchBudget(None))
+    told = why(
+        stored_cluster(world, sqlite_store), kind_named(kind), f"default/{name}", budget=SearchBudget(None)
+    )
     found = [(each.proved, each.evicts) for each in told.would_help if "--preempt-others" in each.change]
     assert found == ([(True, ("default/low",))] if helps else [])
 
 
-def test_a_gang_with_an_unreadable_minimum_is_found_by_its_name_and_needs_no_pod_group(sqlite_store):
-    world = Scheduled()
+def test_why_finds_gang_with_invalid_minimum_by_name_and_suggests_fixing_it(sqlite_store):
+    world = SchedulerWorld()
     world.see(member("odd-0", "two"), member("odd-1", "two"))
-    cluster = stored(world, sqlite_store)
+    cluster = stored_cluster(world, sqlite_store)
     (found,) = find_by_partial_name(cluster, cluster.state, "odd", "default")
     told = why(cluster, found.kind, found.key, level=2, budget=SearchBudget(None))
     assert 'Invalid value: "two"' in told.summary
@@ -364,29 +368,29 @@ def test_why_names_the_policy_that_refused_a_binding(sqlite_store):
     world = short_gang()
     world.run()
     world.refuse("g-1", message="ValidatingAdmissionPolicy 'guard' with binding 'all' denied request: no")
-    told = why(stored(world, sqlite_store), kind_named("podgroup"), "default/g")
+    told = why(stored_cluster(world, sqlite_store), kind_named("podgroup"), "default/g")
     assert "ValidatingAdmissionPolicy guard did not allow the binding" in told.findings[0].text
 
 
-def test_attempts_of_another_writer_are_in_the_first_metrics_after_them(sqlite_store):
+def test_next_metrics_scrape_counts_attempts_logged_by_another_process(sqlite_store):
     reader, metrics = Cluster.open(sqlite_store, "default", clock=VirtualClock(VIRTUAL_START_US)), Metrics()
     metrics.watch(reader)
-    world = Scheduled()
+    world = SchedulerWorld()
     world.see(*gang("g", 2))
     world.run()
-    stored(world, sqlite_store)
+    stored_cluster(world, sqlite_store)
     labels = {"cluster": "default", "profile": "ganger", "result": "scheduled"}
     assert metrics.registry.get_sample_value("scheduler_podgroup_schedule_attempts_total", labels) == 1
 
 
-def test_the_log_replays_also_when_redacted_and_takes_no_changes(sqlite_store):
-    world = Scheduled(gpus=2, schedules=())
+def test_scheduler_log_replays_also_when_redacted_and_rejects_apply(sqlite_store):
+    world = SchedulerWorld(gpus=2, schedules=())
     world.see(*gang("g", 2), member("odd-0", "two"), pod("theirs", scheduler="secret"))
     world.add(*world.state.observed.scheduler_change_events(("secret-name", "ganger")))
     world.refuse(*world.run())
     world.see(pod("late", scheduler="secret-name"))
     assert world.run() == ["late"]
-    cluster, file = stored(world, sqlite_store), BytesIO()
+    cluster, file = stored_cluster(world, sqlite_store), BytesIO()
     redact_log(cluster.log, file, codes={}, spool=BytesIO)
     assert b"secret" not in file.getvalue()
     file.seek(0)
@@ -398,22 +402,22 @@ def test_the_log_replays_also_when_redacted_and_takes_no_changes(sqlite_store):
         cluster.apply([build.node("more")])
 
 
-def test_replay_tells_a_binding_from_an_assumed_pod(sqlite_store):
-    world = Scheduled()
+def test_replay_differs_if_log_has_pod_bound_instead_of_pod_assumed(sqlite_store):
+    world = SchedulerWorld()
     world.see(pod("a"))
     world.add(
         decide(world.state, VIRTUAL_START_US).attempt, ev.PodBound(pod="default/a", uid="uid-a", node="n")
     )
-    assert not replay(StoredLog(stored(world, sqlite_store).log)).same
+    assert not replay(StoredLog(stored_cluster(world, sqlite_store).log)).same
 
 
 @pytest.mark.parametrize("from_the_start", [False, True])
-def test_whatif_and_remedies_start_a_gang(sqlite_store, from_the_start):
-    world = Scheduled(gpus=3)
+def test_whatif_and_why_both_show_that_adding_a_node_starts_the_gang(sqlite_store, from_the_start):
+    world = SchedulerWorld(gpus=3)
     begin = Moment(world.state.position, VIRTUAL_START_US) if from_the_start else None
     world.see(pod("theirs", scheduler="other"), pod("theirs", scheduler="other", on="n"), *gang("g", 3))
     assert world.run() == []
-    cluster = stored(world, sqlite_store)
+    cluster = stored_cluster(world, sqlite_store)
     found = whatif(cluster, lambda fork: fork.apply([build.node("more", gpu=1)]), at=begin)
     assert [(each.without.bound, each.changed.bound) for each in found.differences] == [(0, 3)]
     told = why(cluster, kind_named("podgroup"), "default/g", budget=SearchBudget(None))
@@ -422,7 +426,7 @@ def test_whatif_and_remedies_start_a_gang(sqlite_store, from_the_start):
 
 @pytest.mark.parametrize(("policy", "evicts"), [("PreemptLowerPriority", True), ("Never", False)])
 def test_a_labelled_gang_preempts_only_if_its_pods_allow_it(policy, evicts):
-    world, members = Scheduled(gpus=2), gang("g", 2, priority=9)
+    world, members = SchedulerWorld(gpus=2), gang("g", 2, priority=9)
     members[1]["spec"]["preemptionPolicy"] = policy
     world.see(pod("low", on="n"), *members)
     world.run()

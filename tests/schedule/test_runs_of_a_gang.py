@@ -15,7 +15,7 @@ LEFT_OVER = {
 }
 
 
-def changed(job, **spec):
+def with_spec(job, **spec):
     return {**job, "metadata": {**job["metadata"], "generation": 2}, "spec": {**job["spec"], **spec}}
 
 
@@ -57,7 +57,7 @@ def test_a_new_run_has_its_own_age_minimum_and_backoff():
     assert world.run() == ["new0", "new1"]
 
 
-def started(way="labels", completions=4):
+def started_gang(way="labels", completions=4):
     world = Gang(way)
     job, pods = world.job(completions, 0), world.pods("a", on="n")
     world.see(job, *world.pods("a"), *pods)
@@ -65,9 +65,9 @@ def started(way="labels", completions=4):
 
 
 @each_way
-def test_a_job_that_was_scaled_down_is_not_short_and_gets_its_lost_pods_back(way):
-    world, job, pods = started(way)
-    world.see(changed(job, parallelism=2))
+def test_scaling_down_a_started_job_lowers_gang_minimum_for_replacements(way):
+    world, job, pods = started_gang(way)
+    world.see(with_spec(job, parallelism=2))
     world.see(*pods[2:], change="DELETED")
     assert not world.state.is_below_minimum(world.state.group_of(f"PodGroup/{world.pod('a0').group}"))
     world.see(*world.pods("a", 2, on="n", phase="Failed"), *world.pods("b", 1))
@@ -80,7 +80,9 @@ def test_a_job_that_was_scaled_down_is_not_short_and_gets_its_lost_pods_back(way
 def test_the_minimum_stays_for_a_job_that_has_not_started_whole(bound):
     world = Gang()
     job = world.job(4, 0)
-    world.see(job, *world.pods("a", bound, on="n"), changed(job, parallelism=2), *world.pods("b", 2 - bound))
+    world.see(
+        job, *world.pods("a", bound, on="n"), with_spec(job, parallelism=2), *world.pods("b", 2 - bound)
+    )
     assert world.run() == []
 
 
@@ -91,9 +93,9 @@ def test_the_minimum_stays_if_an_index_fails_before_the_start():
 
 
 @pytest.mark.parametrize("how", ["resumed", "made again", "another Job"])
-def test_a_new_run_has_not_started(how):
-    world, job, pods = started()
-    ending = changed(job, suspend=True)
+def test_resumed_or_recreated_job_needs_the_full_gang_minimum_again(how):
+    world, job, pods = started_gang()
+    ending = with_spec(job, suspend=True)
     if how != "resumed":
         ending["metadata"] |= DELETED
     world.see(ending, *world.pods("a", on="n", **DELETED))
@@ -101,19 +103,19 @@ def test_a_new_run_has_not_started(how):
     name, uid = {"resumed": ("job", "uid-job"), "made again": ("job", "new"), "another Job": ("b", "new")}[
         how
     ]
-    again = changed(world.job(4, 0, name), parallelism=2)
+    again = with_spec(world.job(4, 0, name), parallelism=2)
     again["metadata"]["uid"] = uid
     world.see(again, *world.pods("b", 2, owner=name, uid=uid))
     assert world.run() == []
 
 
 def test_the_last_indexes_start_together_also_after_a_suspension():
-    world, _, pods = started(completions=6)
+    world, _, pods = started_gang(completions=6)
     job = world.job(6, 0, failedIndexes="0-3")
     world.see(*pods, change="DELETED")
-    world.see(job, changed(job, suspend=True), *world.pods("b", 1))
+    world.see(job, with_spec(job, suspend=True), *world.pods("b", 1))
     assert world.run() == []
-    world.see(changed(job))
+    world.see(with_spec(job))
     assert world.run() == []
     world.see(*world.pods("b", 2))
     assert world.run() == ["b0", "b1"]
@@ -129,9 +131,11 @@ def test_the_last_indexes_start_together_also_after_a_suspension():
         pytest.param(1, "", None, 0, id="no trace"),
     ],
 )
-def test_after_a_lost_store_the_cluster_shows_the_start(job_first, parallelism, failed, trace, starts):
+def test_new_store_infers_from_pods_and_job_status_that_gang_had_started(
+    job_first, parallelism, failed, trace, starts
+):
     world = Gang()
-    job = changed(world.job(5, 0, failedIndexes=failed), parallelism=parallelism)
+    job = with_spec(world.job(5, 0, failedIndexes=failed), parallelism=parallelism)
     pods = [*world.pods("a", 1), *world.pods("b", bool(trace), on="n", phase=trace)]
     world.see(*([job, *pods] if job_first else [*pods, job]))
     assert len(world.run()) == starts
@@ -147,7 +151,7 @@ def test_after_a_lost_store_the_cluster_shows_the_start(job_first, parallelism, 
         pytest.param(8, 4, 0, id="another Job is missing"),
     ],
 )
-def test_the_pods_that_kueue_has_left_out_are_not_waited_for(workload_first, label, asked, starts):
+def test_partial_admission_by_kueue_lowers_the_gang_minimum(workload_first, label, asked, starts):
     world = Gang()
     world.labels = {**world.labels, GANG_MINIMUM: str(label)}
     owner = {"apiVersion": "batch/v1", "kind": "Job", "name": "job", "uid": "uid-job", "controller": True}
@@ -155,7 +159,7 @@ def test_the_pods_that_kueue_has_left_out_are_not_waited_for(workload_first, lab
     workload = manifest("kueue.x-k8s.io/v1beta2", "Workload", "job-job-1", spec, ownerReferences=[owner])
     workload["status"] = {"admission": {"podSetAssignments": [{"name": "main", "count": 2}]}}
     job, pods = world.job(4, 0), world.pods("a", 2)
-    world.see(*[workload] * workload_first, job, changed(job, parallelism=2), pods[0])
+    world.see(*[workload] * workload_first, job, with_spec(job, parallelism=2), pods[0])
     assert world.run() == []
     world.see(pods[1], workload)
     assert len(world.run()) == starts

@@ -9,8 +9,8 @@ import pytest
 
 from ganger.domain.log.events import KindListed, NotWatched, PodAdded, PodAssumed
 from ganger.testing.manifests import node, pod
-from real_cluster.at_rest import reading
-from real_cluster.cluster import RealCluster, node_of, shared_cluster, stopped
+from real_cluster.at_rest import open_log
+from real_cluster.cluster import RealCluster, node_of, paused, shared_cluster
 from support.api_servers.real_api_server import needs_assets, wait_until
 
 pytestmark = needs_assets
@@ -39,7 +39,7 @@ def store(tmp_path: Path) -> str:
 
 
 def facts_in(store: str) -> list:
-    with reading(store) as opened:
+    with open_log(store) as opened:
         opened.refresh()
         return [opened.event(each + 1).payload for each in range(opened.position)]
 
@@ -48,7 +48,7 @@ def wait_until_bound(cluster: RealCluster, name: str) -> None:
     cluster.wait_for(lambda pods: node_of(pods[name]), f"{name} is bound")
 
 
-def test_pods_wait_only_for_the_lists_that_a_decision_needs(cluster: RealCluster, store: str) -> None:
+def test_startup_lists_only_kinds_needed_for_scheduling_before_pods(cluster: RealCluster, store: str) -> None:
     def listed(facts: list) -> set[str]:
         return {each.kind for each in facts if isinstance(each, KindListed)}
 
@@ -61,7 +61,7 @@ def test_pods_wait_only_for_the_lists_that_a_decision_needs(cluster: RealCluster
     assert listed(before_pods) & (needed | others) == needed
 
 
-def test_a_standby_goes_on_without_lists_and_decides_after_it_has_caught_up(
+def test_new_leader_resumes_watches_without_relist_and_catches_up_first(
     cluster: RealCluster, store: str
 ) -> None:
     def was_listed() -> dict[str, bool]:
@@ -73,7 +73,7 @@ def test_a_standby_goes_on_without_lists_and_decides_after_it_has_caught_up(
         wait_until_bound(cluster, "first")
         with cluster.ganger(store) as standby:
             wait_until(lambda: "this replica waits" in cluster.notes(), "there is a standby")
-            with stopped(standby):
+            with paused(standby):
                 leader.terminate()
                 leader.wait(PATIENCE_S)
                 # The room for `large` is taken at the end of what the standby has missed.
@@ -95,7 +95,7 @@ def test_a_paused_replica_ends_whichever_thread_gets_the_signal(
     """After a pause, that is the thread which wakes first. Linux prefers the thread whose id is given."""
     with cluster.ganger(store) as process:
         wait_until_bound(cluster, "first")
-        with stopped(process):
+        with paused(process):
             os.waitpid(process.pid, os.WUNTRACED)
             threads = {int(each.name) for each in Path(f"/proc/{process.pid}/task").glob("*")}
         os.kill(min(threads - {process.pid}, default=process.pid), number)

@@ -158,7 +158,7 @@ def _gang(size, cpu, minimum=None, **spec):
     return [_pod(f"ml/g{i}", cpu, {NAME: "g", MINIMUM: str(minimum or size)}, **spec) for i in range(size)]
 
 
-def test_every_member_of_a_refused_gang_says_so_and_why(world):
+def test_each_pod_of_unschedulable_gang_gets_condition_and_event_with_cause(world):
     world.put(_pod("secret/hoarder", 2, nodeName="n"), *_gang(3, 3), _pod("ml/other", 9, schedulerName="x"))
     world.decide()
     world.settle()
@@ -175,7 +175,7 @@ def test_every_member_of_a_refused_gang_says_so_and_why(world):
     assert len(world.server.events) == 3
 
 
-def test_an_event_waits_for_its_cause_only_for_a_while(world):
+def test_event_is_written_without_cause_after_explanation_timeout(world):
     world.put(*_gang(3, 3))
     world.decide()
     world.reporter._explains_from_s = math.inf  # other gangs have used the time for searches
@@ -187,7 +187,7 @@ def test_an_event_waits_for_its_cause_only_for_a_while(world):
     assert "Because" not in world.notes("g0")[0]
 
 
-def test_no_cause_is_searched_in_a_turn_with_a_decision(world):
+def test_cause_is_not_computed_in_the_same_loop_turn_as_a_decision(world):
     world.put(*_gang(3, 3))
     world.decide()
     world.turn()
@@ -196,7 +196,7 @@ def test_no_cause_is_searched_in_a_turn_with_a_decision(world):
     assert world.asked == ["PodGroup/ml/g"]
 
 
-def test_a_new_leader_writes_only_what_differs(world):
+def test_new_leader_patches_only_pods_whose_status_differs(world):
     world.put(*_gang(3, 3))
     world.decide()
     world.settle()
@@ -207,7 +207,7 @@ def test_a_new_leader_writes_only_what_differs(world):
     assert world.server.objects["Pod", "ml/g1"]["status"]["nominatedNodeName"] is None
 
 
-def test_a_repeated_result_is_a_series_and_is_explained_once(world):
+def test_repeated_failure_updates_event_series_and_is_explained_once(world):
     world.put(*_gang(3, 3))
     for round_ in range(2):
         body = world.server.objects["Pod", "ml/g0"]
@@ -243,7 +243,7 @@ def test_the_event_of_a_gang_that_still_waits_is_written_again_when_it_has_expir
         pytest.param(_gang(2, 1, "many"), 'Invalid value: "many"', id="no number"),
     ],
 )
-def test_a_gang_that_is_not_tried_says_why_after_a_moment(world, pods, text):
+def test_incomplete_or_invalid_gang_gets_condition_and_event_after_a_delay(world, pods, text):
     world.put(*pods)
     world.turn()
     assert not world.server.requests
@@ -285,7 +285,7 @@ def test_a_late_patch_does_not_reach_a_bound_pod(world):
     assert world.figures.status_failures == 0
 
 
-def test_lost_requests_are_repeated(world):
+def test_lost_status_and_event_requests_are_retried(world):
     world.put(_pod("ml/a", 9))
     world.decide()
     world.turn()
@@ -303,7 +303,7 @@ def _delete(world, key):
     world.settle()
 
 
-def test_a_preemptor_is_nominated_and_its_victim_is_told(world):
+def test_preemptor_gets_nominated_node_and_deleted_victim_gets_event(world):
     world.put(_pod("ml/low", 8, nodeName="n"), _pod("ml/high", 8, priority=9))
     world.decide()
     world.settle()
@@ -323,7 +323,7 @@ def test_a_spared_victim_gets_no_preempted_event(world):
     assert world.notes("low", "Preempted") == []
 
 
-def test_a_short_gang_has_a_condition_an_event_and_a_metric(world):
+def test_gang_below_its_minimum_gets_condition_event_and_metric(world):
     client = TestClient(metrics_app("prod", RecorderProgress(), scheduler=world.figures))
     world.put(*_gang(2, 1))
     world.decide()
@@ -353,7 +353,7 @@ def test_a_short_gang_has_a_condition_an_event_and_a_metric(world):
 
 
 @pytest.mark.parametrize(("phase", "short"), [("Succeeded", 0), ("Failed", 1)])
-def test_a_gang_whose_members_succeed_is_not_short(world, phase, short):
+def test_short_gangs_metric_counts_failed_but_not_succeeded_members(world, phase, short):
     first, second = _gang(2, 1, nodeName="n")
     world.put(first, second)
     world.put({**first, "status": {"phase": phase}})
@@ -384,7 +384,7 @@ def test_a_pod_group_is_scheduled_when_its_pods_are_bound(world):
     assert reason() == "Scheduled"
 
 
-def test_a_disruption_that_another_has_taken_from_a_group_is_not_written_again(world):
+def test_externally_removed_pod_group_disruption_condition_is_not_restored(world):
     group = {
         "apiVersion": "scheduling.k8s.io/v1alpha3",
         "kind": "PodGroup",
@@ -411,7 +411,7 @@ def test_events_are_written_at_a_bounded_rate(world):
         assert len(world.server.events) == written
 
 
-def test_of_a_pod_that_is_gone_only_the_reason_for_that_is_written(world):
+def test_only_the_preempted_event_is_still_written_for_a_deleted_pod(world):
     world.put(_pod("ml/p", 1))
     writer, pod = EventWriter(), world.cluster.state.pods["ml/p"]
     for what in (SCHEDULED, PREEMPTED):
@@ -423,11 +423,11 @@ def test_of_a_pod_that_is_gone_only_the_reason_for_that_is_written(world):
 
 
 @pytest.mark.parametrize("message", ["2 scheduled, 1 remaining", "2 scheduled, 1 remaining."])
-def test_the_cause_follows_a_full_stop(message):
+def test_with_cause_appends_because_clause_after_exactly_one_period(message):
     assert note_with_cause(message, "it needs 9 cpu") == "2 scheduled, 1 remaining. Because: it needs 9 cpu"
 
 
-def test_a_long_message_leaves_room_for_the_cause():
+def test_with_cause_truncates_long_message_but_preserves_the_cause():
     note = note_with_cause("ä" * 2000, "it needs 9 cpu")
     assert len(note.encode()) <= NOTE_BYTES
     assert note.endswith(" ... Because: it needs 9 cpu")
@@ -445,7 +445,7 @@ def _under_gpu(world, **settings):
     return measured
 
 
-def test_a_hold_is_told_when_its_time_has_come_and_not_again_when_it_moves(world):
+def test_nodes_held_event_is_written_once_even_if_the_hold_changes_nodes(world):
     measured = _under_gpu(world, hold_after_us=60 * SECOND, hold_factor_millionths=0)
     other = {**NODE, "metadata": {**NODE["metadata"], "name": "m", "uid": "uid-m"}}
     hoarders = [_pod(f"secret/on-{name}", 5, nodeName=name, restartPolicy="Never") for name in "nm"]
@@ -472,7 +472,7 @@ def test_a_hold_is_told_when_its_time_has_come_and_not_again_when_it_moves(world
     assert measured("ganger_policy_info", policy="gpu") == 1
 
 
-def test_each_setback_is_an_event_on_the_pod(world):
+def test_stuck_pod_avoided_node_and_pauses_each_emit_an_event_on_the_pod(world):
     _under_gpu(world)
     leaving = _pod("ml/old", 8, nodeName="n")
     leaving["metadata"] |= {"deletionTimestamp": "2026-01-01T00:00:00Z", "deletionGracePeriodSeconds": 30}
@@ -496,7 +496,7 @@ def test_each_setback_is_an_event_on_the_pod(world):
         assert words in note
 
 
-def test_a_pod_that_is_refused_beside_held_room_says_so(world):
+def test_condition_of_pod_blocked_by_another_gangs_hold_mentions_the_hold(world):
     _under_gpu(world, hold_after_us=0, hold_factor_millionths=0)
     for pods in (
         [_pod("secret/on-n", 5, nodeName="n", restartPolicy="Never"), *_gang(1, 8)],
@@ -510,7 +510,7 @@ def test_a_pod_that_is_refused_beside_held_room_says_so(world):
     assert HELD_ROOM_MESSAGE not in world.condition("ml/g0")["message"]
 
 
-def test_kept_room_and_a_release_are_told_and_counted(world):
+def test_kept_capacity_and_gang_release_emit_events_and_update_metrics(world):
     measured = _under_gpu(world, release_short_gang_after_us=30 * SECOND)
     first, second = _gang(2, 4, nodeName="n")
     world.put(first, second)

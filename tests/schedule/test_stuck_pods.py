@@ -6,7 +6,7 @@ from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.state.gpu.stuck_pods import new_stuck_events
 from ganger.schedule.scheduler import REMOVED_WITHIN_US, StuckPods
 from support.objects.build import VIRTUAL_START_US
-from tests.schedule.test_rules import Scheduled, pod
+from tests.schedule.test_rules import SchedulerWorld, pod
 
 
 def terminating(grace):
@@ -19,7 +19,7 @@ def terminating(grace):
 
 
 def world_with(*graces):
-    world = Scheduled()
+    world = SchedulerWorld()
     world.add(SchedulerConfigured(gpu=GpuPolicy()))
     world.see(*map(terminating, graces))
     return world

@@ -16,7 +16,7 @@ from tests.schedule.test_rules import gang, manifest, member, pod
 HOUR = 3600 * SECOND
 
 
-class Full(Gang):
+class BusyNodeWorld(Gang):
     """One node of four GPUs, of which a job uses three."""
 
     def __init__(self, way="labels", **settings):
@@ -51,28 +51,28 @@ class Full(Gang):
 
 
 @each_way
-def test_a_new_store_does_not_begin_a_wait_again(way):
-    world = Full(way)
+def test_wait_in_a_new_store_counts_from_pod_creation_timestamp(way):
+    world = BusyNodeWorld(way)
     world.see(*world.aged(13, *world.pods("a")))
     assert world.waited() == (13, True)
 
 
 @pytest.mark.parametrize("ages", list(permutations([20, 5, 1])))
 def test_a_wait_begins_when_the_gang_has_its_minimum_in_any_order_of_a_list(ages):
-    world = Full()
+    world = BusyNodeWorld()
     world.see(*(world.aged(hours, member(f"g-{hours}", 2))[0] for hours in ages))
     assert world.waited() == (5, False)
 
 
 def test_the_oldest_gang_is_first_although_it_was_listed_last():
-    world = Full()
+    world = BusyNodeWorld()
     world.see(*world.aged(1, *gang("a", 3)), *world.aged(2, *gang("b", 3)))
     world.see(*world.running, change="DELETED")
     assert world.run() == ["b-0", "b-1", "b-2"]
 
 
-def test_the_time_with_gates_does_not_count_also_for_a_pod_above_the_minimum():
-    world = Full()
+def test_wait_excludes_time_in_which_any_member_had_scheduling_gates():
+    world = BusyNodeWorld()
     pods = world.aged(20, member("g-0", 2, gates=["quota"]), member("g-1", 2), member("g-2", 2))
     world.see(*pods)
     pods[0]["spec"]["schedulingGates"] = []
@@ -85,7 +85,7 @@ def test_the_time_with_gates_does_not_count_also_for_a_pod_above_the_minimum():
 @pytest.mark.parametrize("generation", [2, None])
 @pytest.mark.parametrize(("reason", "hours"), [("SchedulingGated", 0), ("Unschedulable", 3)])
 def test_a_pod_that_may_have_had_gates_counts_from_its_last_refusal(generation, reason, hours):
-    world = Full()
+    world = BusyNodeWorld()
     fields = {"f:status": {"f:conditions": {'k:{"type":"PodScheduled"}': {"f:reason": {}}}}}
     for each in world.aged(20, *gang("g", 2), generation=generation):
         each["status"]["conditions"] = [{"type": "PodScheduled", "status": "False", "reason": reason}]
@@ -95,8 +95,8 @@ def test_a_pod_that_may_have_had_gates_counts_from_its_last_refusal(generation, 
 
 
 @pytest.mark.parametrize("hours", [-1, -50_000_000, 400_000])
-def test_a_time_in_the_future_or_an_absurd_one_counts_as_now(hours):
-    world = Full()
+def test_future_or_absurd_creation_timestamp_starts_the_wait_now(hours):
+    world = BusyNodeWorld()
     world.see(*world.aged(hours, *world.pods("a")))
     assert world.waited() == (0, False)
     world.see(world.workload(hours))
@@ -105,8 +105,8 @@ def test_a_time_in_the_future_or_an_absurd_one_counts_as_now(hours):
 
 @each_way
 @pytest.mark.parametrize("workload_first", [True, False])
-def test_under_kueue_a_gang_holds_at_once_and_an_eviction_does_not_end_its_wait(way, workload_first):
-    world = Full(way)
+def test_admitted_gang_reserves_nodes_at_once_and_wait_survives_eviction(way, workload_first):
+    world = BusyNodeWorld(way)
     workload, first = world.workload(2), world.aged(0, *world.pods("a"))
     world.see(*((workload, *first) if workload_first else (*first, workload)))
     assert world.waited() == (2, True)
@@ -119,21 +119,21 @@ def test_under_kueue_a_gang_holds_at_once_and_an_eviction_does_not_end_its_wait(
     assert entity_waits_since(world.state, world.state.entity_of(world.pod("b0"))) <= world.now - 3 * HOUR
 
 
-def test_an_admitted_gang_holds_although_an_equal_one_is_older():
-    world = Full()
+def test_kueue_admitted_gang_reserves_nodes_before_older_equal_gang():
+    world = BusyNodeWorld()
     world.see(*world.aged(3, *gang("older", 4)), world.workload(2), *world.aged(0, *world.pods("a")))
     assert world.run() == []
     assert [each.entity for each in active_reservations(world.state, world.now)] == ["PodGroup/default/g"]
 
 
-def test_with_hold_after_never_an_admitted_gang_holds_nothing():
-    world = Full(hold_after_us=None)
+def test_admitted_gang_reserves_no_nodes_if_hold_after_is_never():
+    world = BusyNodeWorld(hold_after_us=None)
     world.see(world.workload(2), *world.aged(0, *world.pods("a")))
     assert world.waited() == (2, False)
 
 
-def test_a_gang_whose_bindings_are_refused_does_not_hold_again_at_once():
-    world = Full()
+def test_failed_bindings_restart_the_wait_so_gang_reserves_no_nodes():
+    world = BusyNodeWorld()
     world.see(*world.running, change="DELETED")
     world.see(world.workload(20), *(pods := world.aged(20, *world.pods("a"))))
     world.refuse(*world.run())
@@ -142,8 +142,8 @@ def test_a_gang_whose_bindings_are_refused_does_not_hold_again_at_once():
     assert world.waited() == (1, False)
 
 
-def test_the_events_of_an_earlier_release_count_from_the_log():
-    new, old = Full(), Full()
+def test_old_pod_added_event_without_wait_field_starts_wait_at_log_time():
+    new, old = BusyNodeWorld(), BusyNodeWorld()
     new.see(*new.aged(13, *new.pods("a")))
     for batch in new.log[len(old.log) :]:
         old.add(*(replace(each, wait=None) if isinstance(each, ev.PodAdded) else each for each in batch))

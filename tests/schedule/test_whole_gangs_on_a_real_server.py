@@ -83,7 +83,7 @@ def active(cluster: RealCluster) -> list[Manifest]:
     return [each for each in pods if not has_ended(each) and "deletionTimestamp" not in each["metadata"]]
 
 
-def decided(cluster: RealCluster, size: int) -> list[str]:
+def wait_for_placement(cluster: RealCluster, size: int) -> list[str]:
     """The nodes of the active Pods, once there are `size` of them, and each is bound or refused."""
 
     def is_decided() -> bool:
@@ -93,7 +93,7 @@ def decided(cluster: RealCluster, size: int) -> list[str]:
     return sorted(filter(None, map(node_of, active(cluster))))
 
 
-def bound(cluster: RealCluster, size: int) -> list[Manifest]:
+def wait_for_bound(cluster: RealCluster, size: int) -> list[Manifest]:
     wait_until(
         lambda: [bool(node_of(each)) for each in active(cluster)] == [True] * size, f"{size} are bound"
     )
@@ -102,49 +102,49 @@ def bound(cluster: RealCluster, size: int) -> list[Manifest]:
 
 def test_the_terminating_pods_of_a_deleted_job_are_no_members(cluster: RealCluster) -> None:
     cluster.create(node("n", gpu=6), job("again", 4))
-    old = [each["metadata"]["name"] for each in bound(cluster, 4)]
+    old = [each["metadata"]["name"] for each in wait_for_bound(cluster, 4)]
     cluster.delete("Job", "again", propagationPolicy="Background")
     for name in old:
         cluster.delete("Pod", name, gracePeriodSeconds=600)
     cluster.create(job("again", 4))
-    assert decided(cluster, 4) == []
+    assert wait_for_placement(cluster, 4) == []
     assert "4 wanted, 4 created, 0 bound" in ganger(cluster, "why", "job/again").stdout
     for name in old:
         cluster.delete("Pod", name, gracePeriodSeconds=0)
-    bound(cluster, 4)
+    wait_for_bound(cluster, 4)
 
 
-def test_the_second_wave_is_whole(cluster: RealCluster) -> None:
+def test_second_wave_of_job_pods_is_bound_all_or_nothing(cluster: RealCluster) -> None:
     cluster.create(node("n", gpu=4), job("waves", 4, completions=8))
-    first = bound(cluster, 4)
+    first = wait_for_bound(cluster, 4)
     cluster.create(node("half", gpu=2))
     cluster.patch("Node", "n", {"spec": {"unschedulable": True}})
     cluster.finish(first)
-    assert decided(cluster, 4) == []
+    assert wait_for_placement(cluster, 4) == []
     cluster.patch("Node", "n", {"spec": {"unschedulable": False}})
-    bound(cluster, 4)
+    wait_for_bound(cluster, 4)
 
 
 def test_a_last_wave_starts_after_the_succeeded_pods_are_deleted(cluster: RealCluster) -> None:
     cluster.create(node("n", gpu=4), job("last", 4, completions=6))
-    first = bound(cluster, 4)
+    first = wait_for_bound(cluster, 4)
     cluster.patch("Node", "n", {"spec": {"unschedulable": True}})
     cluster.finish(first)
     wait_until(lambda: cluster.objects("Job")["last"]["status"].get("succeeded") == 4, "the Job has counted")
     for each in first:
         cluster.delete("Pod", each["metadata"]["name"], gracePeriodSeconds=0)
-    assert decided(cluster, 2) == []
+    assert wait_for_placement(cluster, 2) == []
     cluster.patch("Node", "n", {"spec": {"unschedulable": False}})
-    bound(cluster, 2)
+    wait_for_bound(cluster, 2)
 
 
 def test_a_job_that_was_scaled_down_gets_a_lost_pod_back(cluster: RealCluster) -> None:
     cluster.create(node("n", gpu=4), job("scaled", 4))
-    bound(cluster, 4)
+    wait_for_bound(cluster, 4)
     cluster.patch("Job", "scaled", {"spec": {"parallelism": 2}})
-    lost = bound(cluster, 2)[0]["metadata"]["name"]
+    lost = wait_for_bound(cluster, 2)[0]["metadata"]["name"]
     cluster.patch("Pod", f"{lost}/status", {"status": {"phase": "Failed"}})
-    bound(cluster, 2)
+    wait_for_bound(cluster, 2)
 
 
 FAIL_INDEX = {"action": "FailIndex", "onPodConditions": [{"type": "example.com/Broken", "status": "True"}]}
@@ -159,17 +159,17 @@ def test_the_last_indexes_start_after_a_wave_has_failed(cluster: RealCluster, ru
     indexed = job("indexed", 4, completions=6)
     indexed["spec"] |= {"completionMode": "Indexed", **rules}
     cluster.create(node("n", gpu=4), indexed)
-    first = bound(cluster, 4)
+    first = wait_for_bound(cluster, 4)
     cluster.patch("Node", "n", {"spec": {"unschedulable": True}})
     for each in first:
         status = {"phase": "Failed", "conditions": FAIL_INDEX["onPodConditions"]}
         cluster.patch("Pod", f"{each['metadata']['name']}/status", {"status": status})
     wait_until(lambda: cluster.objects("Job")["indexed"]["status"].get("failedIndexes") == "0-3", "they fail")
     cluster.patch("Node", "n", {"spec": {"unschedulable": False}})
-    bound(cluster, 2)
+    wait_for_bound(cluster, 2)
 
 
-def test_the_command_for_a_smaller_job_lets_it_start(cluster: RealCluster) -> None:
+def test_patch_command_that_why_suggests_to_lower_parallelism_starts_job(cluster: RealCluster) -> None:
     large = job("large", 4)
     large["spec"]["suspend"] = True
     cluster.create(node("n", gpu=2), large)
@@ -190,43 +190,43 @@ def test_the_command_for_a_smaller_job_lets_it_start(cluster: RealCluster) -> No
     )
     assert reply.is_success, reply.text
     cluster.patch("Job", "large", {"spec": {"suspend": False}})
-    bound(cluster, 2)
+    wait_for_bound(cluster, 2)
 
 
-def test_a_job_that_is_scaled_down_before_its_start_is_told_of_its_label(cluster: RealCluster) -> None:
+def test_why_suggests_lowering_min_available_of_job_scaled_down_unstarted(cluster: RealCluster) -> None:
     cluster.create(node("n", gpu=2), job("early", 4))
-    assert decided(cluster, 4) == []
+    assert wait_for_placement(cluster, 4) == []
     cluster.patch("Job", "early", {"spec": {"parallelism": 2}})
     advice = "lower the label min-available of Job early from 4 to 2"
     wait_until(lambda: advice in ganger(cluster, "why", "job/early", "-o", "json").stdout, "it is named")
-    assert decided(cluster, 2) == []
+    assert wait_for_placement(cluster, 2) == []
 
 
-def racks(cluster: RealCluster) -> None:
+def create_racks(cluster: RealCluster) -> None:
     cluster.create(*(node(f"{rack}1", gpu=1, labels={RACK: rack}) for rack in "ab"))
 
 
 @pytest.mark.parametrize("where", ["template", "job"])
-def test_a_gang_waits_for_one_rack(cluster: RealCluster, where: str) -> None:
-    racks(cluster)
+def test_gang_with_required_topology_waits_until_it_fits_one_rack(cluster: RealCluster, where: str) -> None:
+    create_racks(cluster)
     made = job("rack", 2, annotations={KUEUE: RACK} if where == "template" else {})
     if where == "job":
         made["metadata"]["annotations"] = {"kai.scheduler/topology": "racks", KAI: RACK}
     cluster.create(made)
-    assert decided(cluster, 2) == []
+    assert wait_for_placement(cluster, 2) == []
     cluster.create(node("b2", gpu=1, labels={RACK: "b"}))
-    assert sorted(map(node_of, bound(cluster, 2))) == ["b1", "b2"]
+    assert sorted(map(node_of, wait_for_bound(cluster, 2))) == ["b1", "b2"]
 
 
-def test_a_label_that_no_node_has_is_named(cluster: RealCluster) -> None:
-    racks(cluster)
+def test_pod_condition_names_topology_label_that_no_node_has(cluster: RealCluster) -> None:
+    create_racks(cluster)
     cluster.create(job("typo", 2, annotations={KUEUE: "example.com/rak"}))
-    assert decided(cluster, 2) == []
+    assert wait_for_placement(cluster, 2) == []
     assert all("example.com/rak" in condition_of(each)["message"] for each in active(cluster))
 
 
 def test_a_hard_network_topology_is_refused_and_a_soft_one_is_not(cluster: RealCluster) -> None:
-    racks(cluster)
+    create_racks(cluster)
     group = {
         "apiVersion": "scheduling.volcano.sh/v1beta1",
         "kind": "PodGroup",
@@ -235,11 +235,11 @@ def test_a_hard_network_topology_is_refused_and_a_soft_one_is_not(cluster: RealC
     }
     cluster.client.post(VOLCANO_GROUPS, json=group).raise_for_status()
     cluster.create(job("hard", 2, labels={}, annotations={"scheduling.k8s.io/group-name": "hard"}))
-    assert decided(cluster, 2) == []
+    assert wait_for_placement(cluster, 2) == []
     assert all("spec.networkTopology" in condition_of(each)["message"] for each in active(cluster))
     told = ganger(cluster, "why", "job/hard")
     assert (told.returncode, "spec.networkTopology" in told.stdout) == (1, True)
     soft = {"spec": {"networkTopology": {"mode": "soft"}}}
     merge = {"Content-Type": "application/merge-patch+json"}
     cluster.client.patch(f"{VOLCANO_GROUPS}/hard", json=soft, headers=merge).raise_for_status()
-    bound(cluster, 2)
+    wait_for_bound(cluster, 2)

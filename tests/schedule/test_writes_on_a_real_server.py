@@ -55,7 +55,7 @@ def cluster(shared, gateway, restart):
     shared.clear()
 
 
-def ours(name, **spec):
+def ganger_pod(name, **spec):
     return pod(name, schedulerName="ganger", **spec)
 
 
@@ -72,22 +72,22 @@ def times_of(gateway, path_end):
     return [each.at_s for each in gateway.writes if each.path.endswith(path_end)]
 
 
-def test_the_disruptions_of_others_are_left_alone_also_after_a_restart(cluster, gateway, restart):
+def test_foreign_disruption_conditions_are_untouched_even_after_restart(cluster, gateway, restart):
     said = {
         "drained": ("True", "EvictionByEvictionAPI"),
         "reset": ("False", ""),
         "their-victim": ("True", "PreemptionByScheduler"),
         "their-shutdown": ("True", "TerminationByKubelet"),
     }
-    cluster.create(*(pod(name, nodeName="n") if "their" in name else ours(name) for name in said))
+    cluster.create(*(pod(name, nodeName="n") if "their" in name else ganger_pod(name) for name in said))
     await_bound(cluster, *said)
     gateway.writes.clear()
     for name, words in said.items():
         disrupt(cluster, name, *words)
-    cluster.create(ours("later"))
+    cluster.create(ganger_pod("later"))
     await_bound(cluster, "later")
     restart()
-    cluster.create(ours("last"))
+    cluster.create(ganger_pod("last"))
     pods = await_bound(cluster, "last")
     assert {each.pod for each in gateway.writes} - {None} == {"later", "last"}
     assert {name: condition_of(pods[name], DISRUPTION)["status"] for name in said} == {
@@ -96,12 +96,12 @@ def test_the_disruptions_of_others_are_left_alone_also_after_a_restart(cluster, 
     wait_until(gateway.rests, "the writes end")
 
 
-def test_spared_victims_come_to_rest_and_keep_the_condition_of_a_drain(cluster, gateway):
-    cluster.create(priority_class("high", 10), ours("low", gpu=2), ours("drained", gpu=2))
+def test_cancelled_preemption_resets_own_condition_but_not_that_of_a_drain(cluster, gateway):
+    cluster.create(priority_class("high", 10), ganger_pod("low", gpu=2), ganger_pod("drained", gpu=2))
     await_bound(cluster, "low", "drained")
     disrupt(cluster, "drained", "True", "EvictionByEvictionAPI")
     gateway.refuse = lambda write: Refusal(403) if write.method == "DELETE" else None
-    cluster.create(ours("high", gpu=4, priorityClassName="high"))
+    cluster.create(ganger_pod("high", gpu=4, priorityClassName="high"))
     wait_until(lambda: times_of(gateway, "/low") and times_of(gateway, "/drained"), "deletions are refused")
     cluster.delete("Pod", "high")
     pods = cluster.wait_for(
@@ -114,8 +114,8 @@ def test_spared_victims_come_to_rest_and_keep_the_condition_of_a_drain(cluster, 
 
 
 @pytest.mark.parametrize("code", [429, 503])
-def test_each_kind_of_write_waits_as_long_as_it_is_told(cluster, gateway, code):
-    cluster.create(priority_class("high", 10), ours("low", gpu=4))
+def test_binding_status_and_delete_requests_honour_retry_after(cluster, gateway, code):
+    cluster.create(priority_class("high", 10), ganger_pod("low", gpu=4))
     await_bound(cluster, "low")
     wait_until(lambda: times_of(gateway, "/events"), "the binding has its Event")
     gateway.writes.clear()
@@ -126,20 +126,22 @@ def test_each_kind_of_write_waits_as_long_as_it_is_told(cluster, gateway, code):
         return Refusal(code, retry_after_s=1) if is_first else None
 
     gateway.refuse = refuse_the_first
-    cluster.create(ours("fits"), ours("big", gpu=9), ours("high", gpu=4, priorityClassName="high"))
+    cluster.create(
+        ganger_pod("fits"), ganger_pod("big", gpu=9), ganger_pod("high", gpu=4, priorityClassName="high")
+    )
     await_bound(cluster, "fits", "high")
     cluster.wait_for(lambda pods: is_unschedulable(pods["big"]), "a condition is written")
     pauses = {kind: next(b - a for a, b in pairwise(times_of(gateway, kind))) for kind in kinds}
     assert min(pauses.values()) >= 1, pauses
 
 
-def test_a_burst_of_server_errors_leaves_no_gang_short(cluster, gateway):
+def test_binding_is_retried_through_http_500s_until_whole_gang_is_bound(cluster, gateway):
     def refuse_four(write):
         is_due = write.path.endswith("/g-1/binding") and len(times_of(gateway, write.path)) <= 4
         return Refusal(500) if is_due else None
 
     gateway.refuse = refuse_four
-    cluster.create(*(ours(f"g-{each}", labels=gang_labels("g", 2)) for each in range(2)))
+    cluster.create(*(ganger_pod(f"g-{each}", labels=gang_labels("g", 2)) for each in range(2)))
     await_bound(cluster, "g-0", "g-1")
     assert len(times_of(gateway, "/g-1/binding")) == 5
     assert len(times_of(gateway, "/g-1/binding?dryRun=All")) == 1

@@ -74,7 +74,7 @@ def test_ganger_decides_as_kube_scheduler_did(
 
 
 @pytest.mark.parametrize("name", TIES)
-def test_a_tie_goes_as_recorded_if_the_nodes_have_other_names(
+def test_score_tie_matches_kube_scheduler_once_node_names_are_reversed(
     store: Store, tmp_path_factory: pytest.TempPathFactory, name: str
 ) -> None:
     text = FILES[name].read_text()
@@ -83,12 +83,12 @@ def test_a_tie_goes_as_recorded_if_the_nodes_have_other_names(
     assert faults(store, tmp_path_factory.mktemp("run"), in_reverse) == []
 
 
-def test_a_gang_that_was_torn_differs_only_in_the_node_of_one_member(
+def test_gang_that_kube_scheduler_rebound_differs_only_in_one_members_node(
     store: Store, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
     text = FILES[TORN].read_text()
     assert faults(store, tmp_path_factory.mktemp("run"), text.replace("a-1: n0", "a-1: n1")) == []
 
 
-def test_the_files_are_all_there() -> None:
+def test_all_174_storage_scenario_files_are_found() -> None:
     assert len(FILES) == 174

@@ -21,7 +21,7 @@ def read(folder, times, duration="36000", gpu="8"):
         pytest.param(["0", "46083"], [0, 46_083], None, id="seconds"),
     ],
 )
-def test_day_numbers_are_dates(tmp_path, times, seconds, said):
+def test_spreadsheet_day_numbers_in_submit_column_are_read_as_dates(tmp_path, times, seconds, said):
     trace = read(tmp_path, times)
     assert [job.submit_s for job in trace.jobs] == seconds
     assert [said in note and "spreadsheet" in note for note in trace.notes] == ([True] if said else [])
@@ -32,6 +32,6 @@ def test_durations_that_may_be_days_are_refused(tmp_path):
         read(tmp_path, ["46083.5", "46084.5"], duration="0.4166")
 
 
-def test_a_fraction_of_a_gpu_is_named(tmp_path):
+def test_trace_with_fractional_gpu_requests_gets_a_note(tmp_path):
     (note,) = read(tmp_path, ["0", "1"], gpu="0.5").notes
     assert "2 jobs have a fraction of a GPU" in note

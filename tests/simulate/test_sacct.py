@@ -16,7 +16,7 @@ def read(folder, text):
     return read_trace(folder / "log")
 
 
-def test_the_jobs_of_a_real_log():
+def test_real_sacct_log_parses_into_jobs_with_times_and_requests():
     jobs = {job.name: job for job in read_trace(REAL).jobs}
     assert {
         name: (
@@ -55,12 +55,12 @@ def test_the_jobs_of_a_real_log():
         ),
     ],
 )
-def test_the_same_log_in_another_form(tmp_path, saved):
+def test_trailing_bars_duplicates_and_column_order_give_the_same_jobs(tmp_path, saved):
     assert read(tmp_path, saved(REAL.read_text())).jobs == read_trace(REAL).jobs
 
 
 @pytest.mark.parametrize("memory", ["4Gn", "8G", "1024Mc"])
-def test_other_columns_stand_in(tmp_path, memory):
+def test_alternative_sacct_columns_supply_duration_nodes_and_requests(tmp_path, memory):
     tres = "cpu=8,gres/gpu:a=1,gres/gpu:b=3,gres/gpumem=80G"
     (job,) = read(
         tmp_path, f"JobIDRaw|Submit|Start|End|NNodes|ReqMem|AllocTRES|ReqTRES\n1|5|7|9|2|{memory}||{tres}"
@@ -72,7 +72,7 @@ def test_other_columns_stand_in(tmp_path, memory):
 @pytest.mark.parametrize(
     "header", ["JobID|JobName|Partition|State", "JobID    JobName  Partition", "1|train"]
 )
-def test_a_log_without_the_columns_gets_the_command_of_the_manual(tmp_path, header):
+def test_missing_columns_error_shows_the_documented_sacct_command(tmp_path, header):
     with pytest.raises(BadTrace, match=f"log, line 1: .*`{SACCT_COMMAND}`"):
         read(tmp_path, header)
     assert SACCT_COMMAND in (REPO / "docs" / "traces.md").read_text()
@@ -127,21 +127,21 @@ def fixed(rows, widths=(-8, 10, 10, 19, 19, 10, 10, 40)):
         ),
     ],
 )
-def test_a_log_as_people_save_it(tmp_path, text):
+def test_fixed_width_quoted_and_spreadsheet_logs_parse_to_the_same_jobs(tmp_path, text):
     assert read(tmp_path, text).jobs == read(tmp_path, joined(LOG)).jobs
 
 
-def test_columns_that_only_spaces_separate(tmp_path):
+def test_space_separated_log_parses_like_a_pipe_separated_one(tmp_path):
     rows = [[row[0], *row[3:]] for row in LOG[:3]]
     assert read(tmp_path, joined(rows, "   ")).jobs == read(tmp_path, joined(rows)).jobs
 
 
-def test_a_value_that_sacct_has_cut_is_refused(tmp_path):
+def test_truncated_alloc_tres_value_is_rejected(tmp_path):
     with pytest.raises(BadTrace, match=r"line 3: alloctres: 'cpu=8,gres/gpu=4,mem=6\+': was cut .* -aXDP"):
         read(tmp_path, fixed(LOG, (-8, 10, 10, 19, 19, 10, 10, 23)))
 
 
-def test_a_cut_account_is_named(tmp_path):
+def test_truncated_account_name_is_reported_in_a_note(tmp_path):
     notes = read(tmp_path, fixed(LOG).replace("     birch", "birch-and+")).notes
     assert any("birch-and+" in note for note in notes)
 
@@ -162,7 +162,7 @@ def test_a_cut_account_is_named(tmp_path):
         ("gres/gpu:nvidia_a100-sxm4-80gb=2,gres/gpu=2,gres/gpumem=80G,gres/gpuutil=9", [2], None),
     ],
 )
-def test_parts_of_gpus(tmp_path, gres, gpus, said):
+def test_mig_shard_and_mps_gres_count_as_whole_gpus_with_a_note(tmp_path, gres, gpus, said):
     trace = read(tmp_path, f"JobID|Submit|Start|Elapsed|AllocTRES\n1|5|5|01:00:00|cpu=2,{gres}")
     assert [int(has[GPU]) for count, has in trace.jobs[0].pod_sets for _ in range(count)] == gpus
     assert [said in note for note in trace.notes] == ([True] if said else [])

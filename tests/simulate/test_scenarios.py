@@ -191,7 +191,9 @@ def apply(*manifests: dict[str, Any]) -> dict[str, Any]:
         ),
     ],
 )
-def test_passes(steps: list[dict[str, Any]], sqlite_store: Store, tmp_path: Path) -> None:
+def test_scenario_with_true_expectations_reports_no_fault(
+    steps: list[dict[str, Any]], sqlite_store: Store, tmp_path: Path
+) -> None:
     assert faults(sqlite_store, tmp_path, *steps) == []
 
 
@@ -246,7 +248,7 @@ def test_passes(steps: list[dict[str, Any]], sqlite_store: Store, tmp_path: Path
         ),
     ],
 )
-def test_says_what_was_expected_and_what_was(
+def test_failed_expectation_reports_expected_and_actual_values(
     expected: dict[str, Any], text: str, sqlite_store: Store, tmp_path: Path
 ) -> None:
     begin = apply(*FREED, pod("a"), BIG, pod("held", gates=["x/y"]))
@@ -274,7 +276,7 @@ def test_says_what_was_expected_and_what_was(
         pytest.param({"delete": ["Pod"]}, "'Pod': must be Kind/name", id="delete no name"),
     ],
 )
-def test_a_step_that_fails_says_why(
+def test_failing_step_reports_its_number_kind_and_reason(
     step: dict[str, Any], text: str, sqlite_store: Store, tmp_path: Path
 ) -> None:
     (fault,) = faults(sqlite_store, tmp_path, {"settle": {}}, step)
@@ -282,7 +284,7 @@ def test_a_step_that_fails_says_why(
     assert text in fault
 
 
-def test_nothing_is_done_after_the_first_step_that_fails(sqlite_store: Store, tmp_path: Path) -> None:
+def test_scenario_stops_after_the_first_failing_step(sqlite_store: Store, tmp_path: Path) -> None:
     found = faults(
         sqlite_store,
         tmp_path,
@@ -302,7 +304,7 @@ def test_nothing_is_done_after_the_first_step_that_fails(sqlite_store: Store, tm
         pytest.param({"controllers": ["podgc"]}, {"removed": ["a"]}, id="podgc"),
     ],
 )
-def test_pods_of_a_deleted_node(
+def test_pods_of_deleted_node_are_removed_only_with_podgc_controller(
     sqlite_store: Store, tmp_path: Path, more: dict[str, Any], outcome: dict[str, Any]
 ) -> None:
     steps = [apply(node("n1"), pod("a", node="n1")), {"delete": ["Node/n1"]}, {"expect": outcome}]
@@ -316,7 +318,7 @@ def test_pods_of_a_deleted_node(
         pytest.param(0, "n1", id="without a grace period it is gone"),
     ],
 )
-def test_where_the_next_pod_goes_after_an_eviction(
+def test_victim_occupies_its_node_for_next_pod_unless_grace_period_is_zero(
     sqlite_store: Store, tmp_path: Path, grace: int | None, on: str
 ) -> None:
     spec = {} if grace is None else {"terminationGracePeriodSeconds": grace}
@@ -418,7 +420,9 @@ def test_each_run_has_the_same_uids_and_times(sqlite_store: Store, tmp_path: Pat
         ],
     ],
 )
-def test_a_file_that_is_no_scenario(text: str, fault: str, tmp_path: Path) -> None:
+def test_malformed_scenario_file_is_rejected_with_path_and_reason(
+    text: str, fault: str, tmp_path: Path
+) -> None:
     path = tmp_path / "bad.yaml"
     path.write_text(text)
     with pytest.raises(BadScenario) as caught:
@@ -489,7 +493,7 @@ def lost(text: str, **more: bool) -> list[dict[str, Any]]:
         ("explain", lost(NO_CLAIM), lost(NO_CLAIM, whole=True)),
     ],
 )
-def test_an_expectation_about_claims_can_fail(
+def test_claim_and_volume_expectations_pass_if_true_and_fail_if_false(
     store: Store, tmp_path: Path, key: str, true: object, false: object
 ) -> None:
     (fault,) = faults(store, tmp_path, WITH_CLAIMS, {"expect": {key: true}}, {"expect": {key: false}})

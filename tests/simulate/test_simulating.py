@@ -75,7 +75,7 @@ def test_a_gang_that_has_to_wait_is_counted_from_its_arrival(run: Callable) -> N
     )
 
 
-def test_a_gang_that_never_starts_waits_for_nothing_in_the_figures(run: Callable) -> None:
+def test_gang_that_never_starts_is_excluded_from_wait_statistics(run: Callable) -> None:
     summary, _ = run(trace(job("big", 0, 10, 3, 4)))
     assert (summary.gangs, summary.gangs_started, summary.rejected) == (1, 0, 1)
     assert (summary.waits, summary.longest, summary.first_rejection) == (None, None, None)
@@ -94,7 +94,7 @@ def test_members_beyond_the_minimum_may_start_later(run: Callable) -> None:
     assert summary.waits == WaitPercentiles(0, 0, 0)
 
 
-def test_fewer_nodes_and_faster_arrivals(run: Callable) -> None:
+def test_nodes_option_shrinks_cluster_and_speedup_compresses_arrivals(run: Callable) -> None:
     made = trace(job("a", 0, 100, 2, 2), job("b", 200, 10, 2, 2), nodes=3)
     one, _ = run(made, nodes=1)
     assert (one.nodes, one.span_us, one.rejected) == (1, 210 * SECOND, 0)
@@ -103,17 +103,17 @@ def test_fewer_nodes_and_faster_arrivals(run: Callable) -> None:
     assert (fast.rejected, fast.waits.max_us, fast.span_us) == (1, 80 * SECOND, 110 * SECOND)
 
 
-def test_without_gpus_there_is_no_use_of_them(run: Callable) -> None:
+def test_gpu_utilization_is_none_for_a_cluster_without_gpus(run: Callable) -> None:
     made = Trace("plain", (node("n"),), (TraceJob("a", 0, 5, 2, 2, {"cpu": "1"}, (), None),))
     assert run(made)[0].gpu_permille is None
 
 
-def test_an_empty_trace(run: Callable) -> None:
+def test_empty_trace_gives_summary_without_jobs_waits_or_gpu_use(run: Callable) -> None:
     summary, _ = run(trace())
     assert (summary.jobs, summary.span_us, summary.gpu_permille, summary.waits) == (0, 0, None, None)
 
 
-def test_progress_is_told_of_every_job(run: Callable) -> None:
+def test_progress_callback_is_called_once_per_job(run: Callable) -> None:
     told: list[tuple[int, int]] = []
     run(
         trace(*[job(f"j{number}", number, 5, 1, 1) for number in range(3)]),
@@ -122,7 +122,7 @@ def test_progress_is_told_of_every_job(run: Callable) -> None:
     assert told == [(1, 3), (2, 3), (3, 3)]
 
 
-def test_a_cluster_that_is_not_empty_is_left_alone(sqlite_store: Store) -> None:
+def test_simulate_rejects_a_non_empty_cluster_without_writing(sqlite_store: Store) -> None:
     clock = VirtualClock(VIRTUAL_START_US)
     cluster = Cluster.open(sqlite_store, "s", clock=clock)
     cluster.apply([node("n")])

@@ -7,7 +7,7 @@ import pytest
 
 from ganger.domain.errors import GangerError
 from ganger.simulate.traces import BadTrace, TraceJob, read_trace
-from support.objects.books import MemoryCluster
+from support.objects.memory_clusters import MemoryCluster
 from support.paths import REPO
 
 EXAMPLE = REPO / "examples" / "traces" / "acme-kalos-2023"
@@ -15,13 +15,13 @@ NODES = "name,cpu_milli,memory_mib,gpu,gpu_model,origin"
 JOBS = "job,submit_s,duration_s,pods,min_count,cpu_milli,memory_mib,gpu,gpu_model,queue"
 
 
-def folder(path: Path, nodes: str = NODES, jobs: str = JOBS, *, node: str = "", job: str = "") -> Path:
+def write_trace(path: Path, nodes: str = NODES, jobs: str = JOBS, *, node: str = "", job: str = "") -> Path:
     (path / "nodes.csv").write_text("\n".join(filter(None, [nodes, node])) + "\n")
     (path / "jobs.csv").write_text("\n".join(filter(None, [jobs, job])) + "\n")
     return path
 
 
-def test_the_example_is_read_whole() -> None:
+def test_example_trace_loads_all_nodes_and_jobs_in_submit_order() -> None:
     trace = read_trace(EXAMPLE)
     assert (trace.name, len(trace.nodes), len(trace.jobs)) == ("acme-kalos-2023", 302, 319)
     assert sum(job.is_gang for job in trace.jobs) == 230
@@ -37,8 +37,8 @@ def test_every_kind_of_manifest_is_admitted() -> None:
     assert {warning for outcome in outcomes for warning in outcome.warnings} == set()
 
 
-def test_a_node_has_what_its_line_says(tmp_path: Path) -> None:
-    made = folder(
+def test_csv_row_becomes_node_with_its_labels_and_allocatable(tmp_path: Path) -> None:
+    made = write_trace(
         tmp_path,
         nodes=f"{NODES},rack,queue",
         node="n1,2500,1024,8,A100,trace,r7,research\nn2,1000,512,0,,trace,,",
@@ -64,7 +64,7 @@ def test_a_node_has_what_its_line_says(tmp_path: Path) -> None:
 
 
 def test_a_job_of_several_pods_is_a_gang(tmp_path: Path) -> None:
-    (job,) = read_trace(folder(tmp_path, job="train,60,3600,3,2,8000,1024,4,A100|H100,")).jobs
+    (job,) = read_trace(write_trace(tmp_path, job="train,60,3600,3,2,8000,1024,4,A100|H100,")).jobs
     made, *pods = job.manifests()
     assert made["kind"] == "PodGroup"
     assert made["spec"] == {"schedulingPolicy": {"gang": {"minCount": 2}}}
@@ -83,8 +83,8 @@ def test_a_job_of_several_pods_is_a_gang(tmp_path: Path) -> None:
     ]
 
 
-def test_a_job_of_one_is_a_pod_by_itself(tmp_path: Path) -> None:
-    (job,) = read_trace(folder(tmp_path, job="one,0,,1,1,,,,,")).jobs
+def test_single_pod_job_becomes_a_pod_without_pod_group(tmp_path: Path) -> None:
+    (job,) = read_trace(write_trace(tmp_path, job="one,0,,1,1,,,,,")).jobs
     assert job == TraceJob("one", 0, None, 1, 1, {}, (), None)
     (only,) = job.manifests()
     assert only["metadata"] == {"name": "one", "namespace": "default"}
@@ -98,19 +98,19 @@ def test_a_job_of_one_is_a_pod_by_itself(tmp_path: Path) -> None:
         pytest.param(False, None, id="not divided"),
     ],
 )
-def test_a_queue_counts_where_the_nodes_are_divided(
+def test_job_queue_becomes_node_selector_only_if_nodes_have_queues(
     nodes_have_queues: bool, selector: dict | None, tmp_path: Path
 ) -> None:
     extra = ",queue" if nodes_have_queues else ""
     node = "n1,1000,1024,0,,trace" + (",vision" if nodes_have_queues else "")
     (job,) = read_trace(
-        folder(tmp_path, nodes=NODES + extra, node=node, job="a,0,5,1,1,100,1,0,,vision")
+        write_trace(tmp_path, nodes=NODES + extra, node=node, job="a,0,5,1,1,100,1,0,,vision")
     ).jobs
     assert job.manifests()[0]["spec"].get("nodeSelector") == selector
 
 
 def test_jobs_come_in_the_order_of_submission_then_name(tmp_path: Path) -> None:
-    made = folder(tmp_path, job="b,5,1,1,1,,,,,\nc,0,1,1,1,,,,,\na,5,1,1,1,,,,,")
+    made = write_trace(tmp_path, job="b,5,1,1,1,,,,,\nc,0,1,1,1,,,,,\na,5,1,1,1,,,,,")
     assert [job.name for job in read_trace(made).jobs] == ["c", "a", "b"]
 
 
@@ -167,17 +167,19 @@ def test_jobs_come_in_the_order_of_submission_then_name(tmp_path: Path) -> None:
         pytest.param({"node": "n,1,x,1,,"}, "nodes.csv, line 2: memory_mib: 'x': must be", id="node amount"),
     ],
 )
-def test_a_wrong_field_is_named(changes: dict[str, str], text: str, tmp_path: Path) -> None:
+def test_invalid_csv_field_error_names_file_line_and_column(
+    changes: dict[str, str], text: str, tmp_path: Path
+) -> None:
     with pytest.raises(BadTrace) as caught:
-        read_trace(folder(tmp_path, **changes))
+        read_trace(write_trace(tmp_path, **changes))
     assert text in str(caught.value)
     assert str(tmp_path) in str(caught.value)
 
 
-def test_files_that_cannot_be_read(tmp_path: Path) -> None:
+def test_missing_or_non_utf8_csv_file_raises_bad_trace(tmp_path: Path) -> None:
     with pytest.raises(BadTrace, match=r"nodes\.csv: No such file or directory"):
         read_trace(tmp_path)
-    folder(tmp_path)
+    write_trace(tmp_path)
     (tmp_path / "jobs.csv").write_bytes(b"job,\xff\xfe\n")
     with pytest.raises(BadTrace, match=r"jobs\.csv: must be UTF-8 text"):
         read_trace(tmp_path)
@@ -202,7 +204,7 @@ def test_files_that_cannot_be_read(tmp_path: Path) -> None:
     ],
 )
 def test_a_trace_is_read_as_spreadsheets_save_it(tmp_path: Path, saved) -> None:
-    folder(tmp_path, f"{NODES},rack", node="n1,2500,1024,8,A100,trace,r7", job="j,0,5,2,2,100,64,8,,")
+    write_trace(tmp_path, f"{NODES},rack", node="n1,2500,1024,8,A100,trace,r7", job="j,0,5,2,2,100,64,8,,")
     clean = read_trace(tmp_path)
     for file in tmp_path.glob("*.csv"):
         file.write_bytes(saved(file.read_text()))
@@ -217,6 +219,8 @@ def test_a_trace_is_read_as_spreadsheets_save_it(tmp_path: Path, saved) -> None:
         (f"{NODES},GPU", "n1,2500,1024,8,,,4", "line 1: column gpu is there twice"),
     ],
 )
-def test_what_is_ambiguous_is_refused(tmp_path: Path, nodes: str, node: str, complaint: str) -> None:
+def test_ambiguous_number_or_duplicate_column_is_rejected(
+    tmp_path: Path, nodes: str, node: str, complaint: str
+) -> None:
     with pytest.raises(BadTrace, match=complaint):
-        read_trace(folder(tmp_path, nodes, node=node))
+        read_trace(write_trace(tmp_path, nodes, node=node))

@@ -69,10 +69,10 @@ def main() -> int:
         with ExitStack() as stack:
             for name in names:
                 print(f"{name} …", file=sys.stderr)
-                found[name] = _run(name, options.seed, seconds, rounds, partial(_postgres, stack))
+                found[name] = _run_scenario(name, options.seed, seconds, rounds, partial(_postgres, stack))
     except KeyboardInterrupt:
         return 130
-    return _tell(found)
+    return _print_results(found)
 
 
 @cache
@@ -83,7 +83,7 @@ def _postgres(stack: ExitStack) -> Postgres:
     return server
 
 
-def _run(
+def _run_scenario(
     name: str, seed: int, seconds: float, rounds: int | None, postgres: Callable[[], Postgres]
 ) -> Figures:
     with tempfile.TemporaryDirectory(prefix="ganger-soak-") as folder:
@@ -95,7 +95,7 @@ def _run(
     return harness.figures
 
 
-def _tell(found: dict[str, Figures]) -> int:
+def _print_results(found: dict[str, Figures]) -> int:
     columns = ("rounds", "acknowledged", "lost", "longest pause", "slowest answer", "memory", "promises")
     table = Table("", *columns)
     for name, each in found.items():

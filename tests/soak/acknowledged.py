@@ -1,4 +1,4 @@
-"""What servers acknowledged, told by many clients at once: the log has to hold all of it."""
+"""The writes that servers acknowledged to concurrent clients. The log must contain them all."""
 
 import threading
 from collections import Counter

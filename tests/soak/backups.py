@@ -8,7 +8,7 @@ from soak.harness import PATIENCE_S, Harness
 def run(harness: Harness) -> None:
     """Back up a database and a file in turn; each backup is restored into a new file."""
     with harness.database() as database:
-        stores = [(database, Acknowledged()), (harness.file(), Acknowledged())]
+        stores = [(database, Acknowledged()), (harness.new_file_store(), Acknowledged())]
         for number in harness.rounds():
             back_up(harness, *stores[number % 2], f"{number}.backup")
         for store, acknowledged in stores:

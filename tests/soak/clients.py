@@ -21,18 +21,16 @@ _PATCH: Final = {"Content-Type": "application/merge-patch+json"}
 _RETRY_S: Final = 0.05
 
 
-def pods(namespace: str) -> str:
-    """Where the Pods of `namespace` are."""
+def pods_path(namespace: str) -> str:
     return f"/api/v1/namespaces/{namespace}/pods"
 
 
-def groups(namespace: str) -> str:
-    """Where the PodGroups of `namespace` are."""
+def groups_path(namespace: str) -> str:
     return f"/apis/scheduling.k8s.io/v1beta1/namespaces/{namespace}/podgroups"
 
 
 class Unanswered(Exception):
-    """Nobody knows whether what was asked for has been done."""
+    """A request got no answer, so it may or may not have been applied."""
 
 
 class Writer:
@@ -62,20 +60,20 @@ class Writer:
     def _step(self) -> None:
         chance = self._random.random()
         if chance < 0.6 or not self._gangs:
-            self._make(size=self._random.randint(2, 4))
+            self._create_gang(size=self._random.randint(2, 4))
         else:
             self._patch(self._random.choice(self._gangs))
         if len(self._gangs) > 6:
             self._delete(self._gangs.pop(0))
 
-    def _make(self, size: int) -> None:
+    def _create_gang(self, size: int) -> None:
         self._made += 1
         name, place = f"g{self._made}", {"namespace": self._namespace}
         runs = {"ganger.dev/run-seconds": str(self._random.randint(1, 5))}
         members = [f"{name}-{number}" for number in range(size)]
-        gang = self._create(groups(self._namespace), [group(name, size, **place)])
+        gang = self._create(groups_path(self._namespace), [group(name, size, **place)])
         gang |= self._create(
-            pods(self._namespace),
+            pods_path(self._namespace),
             [pod(member, cpu="1", group=name, annotations=runs, **place) for member in members],
         )
         self._gangs.append(gang)
@@ -83,7 +81,7 @@ class Writer:
     def _create(self, path: str, manifests: list[Manifest]) -> dict[str, Change]:
         made = {}
         for manifest in manifests:
-            change = _change(self._send("POST", path, manifest))
+            change = _parse_change(self._send("POST", path, manifest))
             self._acknowledged.add(change)
             made[f"{path}/{manifest['metadata']['name']}"] = change
         return made
@@ -91,7 +89,9 @@ class Writer:
     def _patch(self, gang: dict[str, Change]) -> None:
         mark = str(self._random.randrange(10**9))
         patch = {"metadata": {"annotations": {"mark": mark}}}
-        self._acknowledged.add(_change(self._send("PATCH", self._random.choice(list(gang)), patch), mark))
+        self._acknowledged.add(
+            _parse_change(self._send("PATCH", self._random.choice(list(gang)), patch), mark)
+        )
 
     def _delete(self, gang: dict[str, Change]) -> None:
         for path, made in reversed(gang.items()):
@@ -112,7 +112,7 @@ class Writer:
         raise Unanswered
 
 
-def _change(answer: Manifest, mark: str | None = None) -> Change:
+def _parse_change(answer: Manifest, mark: str | None = None) -> Change:
     metadata = answer["metadata"]
     subject = f"{answer['kind']}/{metadata['namespace']}/{metadata['name']}"
     return Change(subject, metadata["uid"], int(metadata["resourceVersion"]), mark)

@@ -6,8 +6,8 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from ganger.testing.manifests import node, pod
-from soak.clients import pods
-from soak.harness import Harness, elsewhere
+from soak.clients import pods_path
+from soak.harness import Harness, on_other_machine
 
 MOST_S: Final = 30
 """Until a server starts a gang after one with a wrong clock has died."""
@@ -22,14 +22,14 @@ def run(harness: Harness) -> None:
     """One wrong clock after the other."""
     with harness.database() as store:
         for number in harness.rounds():
-            mislead(harness, store, ERRORS[number % len(ERRORS)])
+            run_with_wrong_clock(harness, store, ERRORS[number % len(ERRORS)])
 
 
-def mislead(harness: Harness, store: str, error: timedelta) -> None:
+def run_with_wrong_clock(harness: Harness, store: str, error: timedelta) -> None:
     """A server whose clock has this error may lead, then it dies; a command writes by the same clock."""
-    name, wrong = f"wrong-{time.monotonic_ns()}", elsewhere("wrong", error)
+    name, wrong = f"wrong-{time.monotonic_ns()}", on_other_machine("wrong", error)
     with harness.serving(store, through=wrong) as server:
-        reply = server.client.post(pods("default"), json=pod(name, cpu="1m"))
+        reply = server.client.post(pods_path("default"), json=pod(name, cpu="1m"))
         harness.figures.check(reply.status_code in (201, 503), f"clock {error} off: {reply.text}")
         server.kill()
     with harness.serving(store) as server:

@@ -27,16 +27,16 @@ def run(harness: Harness, clusters: int = CLUSTERS) -> None:
         with harness.serving(store) as server:
             for number in range(clusters):
                 server.post(f"/clusters/c{number}/api/v1/nodes", node("n"))
-            rest(harness, server.process.pid)
+            check_idle_cost(harness, server.process.pid)
             harness.start_gang(server, MOST_S, "beside many clusters", cluster="/clusters/c0")
         with harness.serving(store) as server:
             for _ in harness.rounds():
-                rest(harness, server.process.pid)
+                check_idle_cost(harness, server.process.pid)
                 harness.start_gang(server, MOST_S, "beside many clusters", cluster="/clusters/c1")
 
 
-def rest(harness: Harness, process: int) -> None:
-    """Measure what a server costs to which nothing is said."""
+def check_idle_cost(harness: Harness, process: int) -> None:
+    """Check the CPU use and the database connections of a server that gets no requests."""
     time.sleep(REST_S)  # what was begun is done
     before = sum(psutil.Process(process).cpu_times()[:2])
     time.sleep(REST_S)

@@ -15,7 +15,7 @@ from pathlib import Path
 _BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 
 
-def be_elsewhere(name: str, ahead_s: int) -> None:
+def fake_other_machine(name: str, ahead_s: int) -> None:
     """Change what this process sees of its machine."""
     seconds, nanoseconds, kill, read_text, boot = (
         time.time,
@@ -41,7 +41,7 @@ def be_elsewhere(name: str, ahead_s: int) -> None:
 
 
 if __name__ == "__main__":
-    be_elsewhere(sys.argv[1], int(sys.argv[2]))
+    fake_other_machine(sys.argv[1], int(sys.argv[2]))
     sys.argv = sys.argv[3:]
     sys.path[0] = str(Path(sys.argv[0]).parent)
     runpy.run_path(sys.argv[0], run_name="__main__")

@@ -17,9 +17,9 @@ import psutil
 
 from ganger.testing.manifests import Manifest, group, node, pod
 from soak.acknowledged import Acknowledged, Change
-from soak.clients import groups, pods
+from soak.clients import groups_path, pods_path
 from soak.figures import Figures
-from soak.log_check import WrongLog, lost, read_events, wrong_decisions
+from soak.log_check import WrongLog, lost_changes, read_events, wrong_decisions
 from support.commands.serving import GANGER, Server, serving
 from support.stores.postgres import Postgres
 
@@ -65,7 +65,7 @@ class Harness:
             if is_late if self._rounds is None else number + 1 >= self._rounds:
                 return
 
-    def file(self) -> str:
+    def new_file_store(self) -> str:
         """A new store in an SQLite file, which has nodes."""
         return self._with_nodes(f"store-{next(self._names)}.db")
 
@@ -144,19 +144,19 @@ class Harness:
         """Make a gang of one Pod, which has to run within `most_s` seconds of `since`; the uid of the Pod."""
         name = f"probe-{next(self._names)}"
         waiting = [
-            (groups("probe"), group(name, min_count=1, namespace="probe")),
-            (pods("probe"), pod(name, cpu="1m", group=name, namespace="probe")),
+            (groups_path("probe"), group(name, min_count=1, namespace="probe")),
+            (pods_path("probe"), pod(name, cpu="1m", group=name, namespace="probe")),
         ]
         found: Manifest = {}
 
         def has_started() -> bool:
             while waiting:
                 path, manifest = waiting[0]
-                if not is_made(server, cluster + path, manifest):
+                if not try_create(server, cluster + path, manifest):
                     return False
                 del waiting[0]
             with suppress(httpx2.TransportError):
-                found.update(server.client.get(f"{cluster}{pods('probe')}/{name}").json())
+                found.update(server.client.get(f"{cluster}{pods_path('probe')}/{name}").json())
             return "nodeName" in found.get("spec", {})
 
         self.wait(has_started, most_s, f"to start a gang {after}", since=since)
@@ -175,7 +175,7 @@ class Harness:
         self.figures.check(done and took <= most_s, f"it takes {told} {what}, more than {most_s:.0f} s")
 
     def check(self, store: str, acknowledged: Acknowledged) -> None:
-        """Hold the answers of servers, and the whole log of their `store`, against what is promised."""
+        """Check the servers' answers, and the whole log of their `store`."""
         self.figures.acknowledged += len(acknowledged)
         self.figures.latency_s = max(self.figures.latency_s, acknowledged.latency_s)
         for defect in acknowledged.defects:
@@ -191,7 +191,7 @@ class Harness:
         except WrongLog as error:
             self.figures.check(False, str(error))
             return
-        for change in lost(events, acknowledged):
+        for change in lost_changes(events, acknowledged):
             self.figures.lost += 1
             self.figures.check(False, f"acknowledged, and not in the log: {change}")
         for fault in wrong_decisions(events):
@@ -201,7 +201,7 @@ class Harness:
         self.figures.check(replay.returncode == 0, f"decided again, the log differs: {told}")
 
 
-def is_made(server: Server, path: str, manifest: Manifest) -> bool:
+def try_create(server: Server, path: str, manifest: Manifest) -> bool:
     """Ask for an object once; whether it is there. What cannot be done now can be tried again."""
     try:
         return server.client.post(path, json=manifest).status_code in _MADE
@@ -209,7 +209,7 @@ def is_made(server: Server, path: str, manifest: Manifest) -> bool:
         return False
 
 
-def elsewhere(name: str, clock_error: timedelta = timedelta(0)) -> list[str]:
+def on_other_machine(name: str, clock_error: timedelta = timedelta(0)) -> list[str]:
     """Starts a command as on another machine, called `name`, whose clock has this error."""
     launcher, seconds = Path(__file__).with_name("elsewhere.py"), round(clock_error.total_seconds())
     return [str(GANGER.with_name("python")), str(launcher), name, str(seconds)]

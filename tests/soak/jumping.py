@@ -1,4 +1,5 @@
-"""`python jumping.py FOLDER SCRIPT …`: run a Python script whose clock `jump` can set while it runs.
+"""`python jumping.py FOLDER SCRIPT …`: run a Python script whose clock `set_clock_error` can set while it
+runs.
 
 Only that process sees the wrong time. Its monotonic clock goes on, as when the date of a machine is set.
 """
@@ -16,7 +17,7 @@ def with_own_clock(folder: Path) -> list[str]:
     return [sys.executable, "-P", __file__, str(folder)]
 
 
-def jump(folder: Path, pid: int, error: timedelta) -> None:
+def set_clock_error(folder: Path, pid: int, error: timedelta) -> None:
     """From now on, the clock of that process has this error."""
     (draft := folder / "clock").write_text(str(round(error.total_seconds())))
     draft.replace(folder / f"clock-{pid}")

@@ -15,7 +15,7 @@ MOST_S: Final = 30
 def run(harness: Harness) -> None:
     """Kill servers of a file and of a database in turn."""
     with harness.database() as database:
-        stores = [(database, Acknowledged()), (harness.file(), Acknowledged())]
+        stores = [(database, Acknowledged()), (harness.new_file_store(), Acknowledged())]
         for number in harness.rounds():
             interrupt(harness, stores[number % 2][0])
             kill(harness, *stores[number % 2])

@@ -1,4 +1,4 @@
-"""Many writers and many watches, some of which never read: who reads is told of everything."""
+"""Many writers and many watches, some of which never read. Each reading watch gets every Pod."""
 
 import socket
 from collections.abc import Iterator
@@ -18,10 +18,10 @@ MOST_MIB: Final = 1_000
 
 def run(harness: Harness, *, watches: int = 100, deaf: int = 50, writers: int = 20) -> None:
     """Write for the whole time; `deaf` watches never read."""
-    store, acknowledged = harness.file(), Acknowledged()
+    store, acknowledged = harness.new_file_store(), Acknowledged()
     with (
         harness.serving(store) as server,
-        _deaf(server, deaf),
+        _stalled_watches(server, deaf),
         watching(server, watches) as following,
     ):
         made = {harness.start_gang(server, MOST_S, "beside watches")}
@@ -41,8 +41,8 @@ def run(harness: Harness, *, watches: int = 100, deaf: int = 50, writers: int = 
 
 
 @contextmanager
-def _deaf(server: Server, number: int) -> Iterator[None]:
-    """Watches that never read what they are told."""
+def _stalled_watches(server: Server, number: int) -> Iterator[None]:
+    """Open watches whose clients never read."""
     address = (server.client.base_url.host, server.client.base_url.port)
     with ExitStack() as stack:
         for _ in range(number):

@@ -38,26 +38,26 @@ def read_events(export: Iterable[bytes]) -> list[Event]:
     return events
 
 
-def lost(events: Sequence[Event], acknowledged: Iterable[Change]) -> Iterator[Change]:
+def lost_changes(events: Sequence[Event], acknowledged: Iterable[Change]) -> Iterator[Change]:
     """The changes that were acknowledged and are not among `events`, which are a whole log."""
     deleted = {event["payload"]["uid"] for event in events if event["type"].endswith("Deleted")}
     for change in acknowledged:
         if change.position is None:
             kept = change.uid in deleted
         else:
-            kept = change.position <= len(events) and _is(events[change.position - 1], change)
+            kept = change.position <= len(events) and _matches_change(events[change.position - 1], change)
         if not kept:
             yield change
 
 
-def _is(event: Event, change: Change) -> bool:
+def _matches_change(event: Event, change: Change) -> bool:
     metadata = event["payload"].get("object", {}).get("metadata", {})
     mark = metadata.get("annotations", {}).get("mark")
     return change.subject in event["subjects"] and (metadata.get("uid"), mark) == (change.uid, change.mark)
 
 
 def wrong_decisions(events: Sequence[Event]) -> Iterator[str]:
-    """Tells of Pods that were bound twice, and gangs that were started with fewer Pods than their minimum."""
+    """Yield a message for each Pod bound twice, and each gang started below its minimum."""
     minimum: dict[str, int] = {}
     bound: defaultdict[str | None, set[str]] = defaultdict(set)  # uids of Pods by group
     ever: set[str] = set()
@@ -76,10 +76,10 @@ def wrong_decisions(events: Sequence[Event]) -> Iterator[str]:
             case "PodDeleted":
                 bound[payload.get("group")].discard(payload["uid"])
         if following is None or following["batch"] != event["batch"]:
-            yield from _halves(events, event, minimum, bound)
+            yield from _partial_gangs(events, event, minimum, bound)
 
 
-def _halves(
+def _partial_gangs(
     events: Sequence[Event], last: Event, minimum: Mapping[str, int], bound: Mapping[str | None, set[str]]
 ) -> Iterator[str]:
     """The gangs below their minimum of which the batch that ends with `last` bound Pods."""

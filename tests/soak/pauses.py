@@ -9,7 +9,7 @@ from typing import Final
 from ganger.testing.manifests import node
 from soak.acknowledged import Acknowledged
 from soak.clients import writing
-from soak.harness import Harness, is_made
+from soak.harness import Harness, try_create
 from support.commands.serving import Server
 from support.stores.postgres import Postgres
 
@@ -52,7 +52,9 @@ def pause(harness: Harness, leader: Server, other: Server, acknowledged: Acknowl
 def write(harness: Harness, other: Server) -> None:
     """What is written through `other` while the leader is paused is acknowledged soon."""
     path, manifest = "/api/v1/nodes", node(f"n-{harness.random.randrange(10**9)}")
-    harness.wait(lambda: is_made(other, path, manifest), MOST_WRITE_S, "to write while the leader is paused")
+    harness.wait(
+        lambda: try_create(other, path, manifest), MOST_WRITE_S, "to write while the leader is paused"
+    )
 
 
 @contextmanager

@@ -9,7 +9,7 @@ import httpx2
 
 from ganger.testing.manifests import Manifest, group, node, pod
 from soak.acknowledged import Acknowledged
-from soak.clients import groups, pods, writing
+from soak.clients import groups_path, pods_path, writing
 from soak.harness import PATIENCE_S, Harness
 from support.commands.serving import TIMEOUT_S, Server
 
@@ -61,7 +61,7 @@ TYPES: Final = ("application/json", "application/yaml", "application/merge-patch
 
 def run(harness: Harness) -> None:
     """Every bad body in every type, beside writers of good ones."""
-    store, acknowledged = harness.file(), Acknowledged()
+    store, acknowledged = harness.new_file_store(), Acknowledged()
     with harness.serving(store) as server:
         for _ in harness.rounds():
             with writing(server, acknowledged, harness.random, writers=8):
@@ -79,7 +79,7 @@ def send_bodies(harness: Harness, server: Server, types: tuple[str, ...] = TYPES
         for what, body in BODIES.items():
             for method in ("POST", "PATCH"):
                 for media_type in types:
-                    path = pods("default") + ("/bad" if method == "PATCH" else "")
+                    path = pods_path("default") + ("/bad" if method == "PATCH" else "")
                     status, told = _send(http, method, path, body, media_type)
                     refused = 400 <= status < 500
                     harness.figures.check(refused, f"{method} of {what} as {media_type!r}: {status} {told}")
@@ -93,12 +93,12 @@ def send_objects(harness: Harness, server: Server, number: int = 200) -> None:
             name = f"x{chance.randrange(20)}"
             path, manifest = chance.choice(
                 [
-                    (pods("default"), _POD),
-                    (groups("default"), group("", 2)),
+                    (pods_path("default"), _POD),
+                    (groups_path("default"), group("", 2)),
                     ("/api/v1/nodes", node("", gpu=1)),
                 ]
             )
-            body = json.dumps(_spoiled(manifest | {"metadata": {"name": name}}, chance)).encode()
+            body = json.dumps(_with_one_bad_value(manifest | {"metadata": {"name": name}}, chance)).encode()
             method = chance.choice(["POST", "POST", "PUT", "PATCH", "DELETE"])
             media_type = chance.choice(PATCHES) if method == "PATCH" else "application/json"
             if method != "POST":
@@ -117,8 +117,7 @@ def _send(http: httpx2.Client, method: str, path: str, body: bytes, media_type: 
     return reply.status_code, reply.text
 
 
-def _spoiled(manifest: Manifest, chance: Random) -> Manifest:
-    """`manifest` with something else at one place."""
+def _with_one_bad_value(manifest: Manifest, chance: Random) -> Manifest:
     whole = copy.deepcopy(manifest)
     inside: Any = whole
     while True:

@@ -14,7 +14,7 @@ from ganger.testing.manifests import GPU, Manifest
 from real_cluster.cluster import MINIMUM_LABEL, RealCluster, gangs_of, has_ended, node_of
 
 
-class Room:
+class GpuUsage:
     """The Pods as a watch has shown them, on `nodes` which do not change. No Pod's name is used twice."""
 
     def __init__(self, nodes: dict[str, Manifest]) -> None:
@@ -30,15 +30,15 @@ class Room:
         pods = self.pods | {name: pod}
         if change == "DELETED":
             self._deleted = self._deleted | {name: pods.pop(name)}
-        if node and (used := _used(pods.values())[node]) > max(
-            self._gpus[node], _used(self.pods.values())[node]
+        if node and (used := _used_gpus(pods.values())[node]) > max(
+            self._gpus[node], _used_gpus(self.pods.values())[node]
         ):
             version = pod["metadata"].get("resourceVersion")
             self.overbooked.append(f"{name} overbooks {node} at {version}: {used} of {self._gpus[node]} GPUs")
         self.pods = pods
 
-    def waiting_in_vain(self, but: Iterable[str] = ()) -> Iterator[str]:
-        """Tells of complete gangs which would reach their minimum in free room that is not reserved."""
+    def needless_waits(self, but: Iterable[str] = ()) -> Iterator[str]:
+        """Yield a message for each complete gang that waits although unreserved GPUs suffice."""
         pods = self.pods
         for name, members in gangs_of(pods).items():
             present = [each for each in members if _is_present(each)]
@@ -46,13 +46,13 @@ class Room:
             minimum = int(members[0]["metadata"]["labels"][MINIMUM_LABEL])
             if name in but or not waiting or len(present) < minimum:
                 continue
-            free = self._gpus - _used(pods.values()) - reserved(pods, self._deleted, against=name)
+            free = self._gpus - _used_gpus(pods.values()) - reserved_gpus(pods, self._deleted, against=name)
             places = sum(gpus // _gpus_of(waiting[0]) for gpus in free.values())
             if places >= (needed := max(1, minimum - len(present) + len(waiting))):
                 yield f"{name} waits, but {needed} Pods of {_gpus_of(waiting[0])} GPUs fit into {dict(free)}"
 
 
-def reserved(pods: dict[str, Manifest], deleted: dict[str, Manifest], *, against: str) -> Counter[str]:
+def reserved_gpus(pods: dict[str, Manifest], deleted: dict[str, Manifest], *, against: str) -> Counter[str]:
     """The GPUs of each node which the policy `gpu` may keep from the gang `against`.
 
     Another gang has the nodes that its Pods are nominated for and, while it runs, the room of lost members.
@@ -66,14 +66,14 @@ def reserved(pods: dict[str, Manifest], deleted: dict[str, Manifest], *, against
                 if not node_of(each) and (node := each["status"].get("nominatedNodeName")):
                     gpus[node] += _gpus_of(each)
             if any(node_of(each) and _is_present(each) for each in members):
-                gpus += _used(lost.get(name, ()))
+                gpus += _used_gpus(lost.get(name, ()))
     return gpus
 
 
 @contextmanager
-def watching(cluster: RealCluster) -> Iterator[Room]:
+def watching(cluster: RealCluster) -> Iterator[GpuUsage]:
     """A Room which sees every change of a Pod. The cluster has its nodes, and no Pods yet."""
-    room, ended, path = Room(cluster.objects("Node")), Event(), "/api/v1/namespaces/default/pods"
+    room, ended, path = GpuUsage(cluster.objects("Node")), Event(), "/api/v1/namespaces/default/pods"
 
     def follow(version: str) -> None:
         while not ended.is_set():
@@ -93,7 +93,7 @@ def watching(cluster: RealCluster) -> Iterator[Room]:
         following.result()
 
 
-def _used(pods: Iterable[Manifest]) -> Counter[str]:
+def _used_gpus(pods: Iterable[Manifest]) -> Counter[str]:
     """By node. A terminating Pod still has its GPUs."""
     used: Counter[str] = Counter()
     for each in pods:

@@ -15,22 +15,22 @@ import psutil
 
 from ganger.store import leases
 from ganger.testing.manifests import Manifest, node, pod, priority_class
-from real_cluster.at_rest import reading, unrest
+from real_cluster.at_rest import open_log, unsettled
 from real_cluster.cluster import (
     RealCluster,
     condition_of,
     gang_labels,
     gangs_of,
     node_of,
+    paused,
     real_cluster,
-    stopped,
 )
 from real_cluster.gateway import Gateway, Write
 from soak.clocks import MOST_OFF
 from soak.harness import Harness
-from soak.jumping import jump, with_own_clock
+from soak.jumping import set_clock_error, with_own_clock
 from soak.log_check import Event, read_events
-from soak.room import Room, watching
+from soak.room import GpuUsage, watching
 from soak.standby import Standby
 
 MOST_S: Final = 40
@@ -55,7 +55,7 @@ def run(harness: Harness) -> None:
         began_s = time.time()
         with watching(cluster) as room, cluster.behind_a_gateway() as gateway, ExitStack() as stack:
             cluster.create(pod(_THEIRS, nodeName="n0"))
-            attack = _Attack(harness, cluster, gateway, room, store, stack)
+            attack = _FaultInjector(harness, cluster, gateway, room, store, stack)
             for number in harness.rounds(least=len(attack.faults)):
                 attack.round(number)
                 if harness.figures.broken or room.overbooked:
@@ -67,7 +67,11 @@ def run(harness: Harness) -> None:
         events = read_events(export.stdout.splitlines(keepends=True))
         bound = {uid: name for uid, name in attack.bound.items() if uid not in attack.forgotten}
         written = attack.written_when_bound - attack.forgotten
-        for fault in (*placed_twice(events, bound), *harmed(events, written), *misdated(events, began_s)):
+        for fault in (
+            *placed_twice(events, bound),
+            *wrongly_written(events, written),
+            *misdated_events(events, began_s),
+        ):
             harness.figures.check(False, fault)
         harness.figures.acknowledged = len(attack.bound)
         replay = harness.command(store, "replay")
@@ -77,7 +81,7 @@ def run(harness: Harness) -> None:
 
 
 def placed_twice(events: Sequence[Event], bound: dict[str, str]) -> Iterator[str]:
-    """Tells of Pods with two nodes. `bound` has the nodes that the server has shown, by uid."""
+    """Yield a message for each Pod with two nodes. `bound` has the server's nodes, by Pod uid."""
     placed: dict[str, str] = {}
     for event in events:
         payload = event["payload"]
@@ -92,29 +96,29 @@ def placed_twice(events: Sequence[Event], bound: dict[str, str]) -> Iterator[str
             yield f"Pod {uid} is bound to {name}, but the log has decided on {placed.get(uid)}"
 
 
-def harmed(events: Sequence[Event], written: Iterable[str]) -> Iterator[str]:
-    """Tells of those bound Pods that were `written` to, by name, which no decision has made victims."""
+def wrongly_written(events: Sequence[Event], written: Iterable[str]) -> Iterator[str]:
+    """Yield a message for each bound Pod named in `written` that no decision has made a victim."""
     victims = {event["payload"]["pod"] for event in events if event["type"] == "PodEvicted"}
     for name in written:
         if f"default/{name}" not in victims:
             yield f"the bound Pod {name} was written to, but is no victim"
 
 
-def misdated(events: Sequence[Event], began_s: float) -> Iterator[str]:
-    """Tells of events whose time is not between `began_s` and now."""
+def misdated_events(events: Sequence[Event], began_s: float) -> Iterator[str]:
+    """Yield a message for each event whose time is not between `began_s` and now."""
     slack_s = MOST_OFF.total_seconds()
     for event in events:
         if not began_s - slack_s < event["at"] / 10**6 < time.time() + slack_s:
             yield f"position {event['position']} is at {event['at'] / 10**6 - began_s:.0f} s after the start"
 
 
-class _Attack:
+class _FaultInjector:
     def __init__(
         self,
         harness: Harness,
         cluster: RealCluster,
         gateway: Gateway,
-        room: Room,
+        room: GpuUsage,
         store: str,
         stack: ExitStack,
     ) -> None:
@@ -126,13 +130,13 @@ class _Attack:
         """The keys of these two whose decisions a failover may have lost."""
         self._harness, self._cluster, self._room, self._store = harness, cluster, room, store
         self._random, self._gateway, self._stack = harness.random, gateway, stack
-        self._log = stack.enter_context(reading(store))
+        self._log = stack.enter_context(open_log(store))
         self._standby = Standby(harness.postgres(), harness.folder / "standby")
         self._replicated: set[str] = set()
         self._jumps = cycle(self._random.sample(_JUMPS, len(_JUMPS)))
         self._running: set[str] = set()
         """The names of the Pods that were bound in an earlier time of rest. No name is used twice."""
-        gateway.refuse = self._note
+        gateway.refuse = self._record_write
         self._replicas: list[subprocess.Popen[bytes]] = [self._start(), self._start()]
         self._gangs = count()
         self._when = ""
@@ -149,9 +153,9 @@ class _Attack:
         fault(leader)
         self._await_gangs()
         self._end_gangs()
-        self._await_none(self._in_vain, "until gangs use the room that was freed")
-        self._await_none(self._unrest, "until the State equals the server's lists")
-        self._await_none(self._writes, "until the writes end")
+        self._wait_until_no_faults(self._needless_waits, "until gangs use the room that was freed")
+        self._wait_until_no_faults(self._unrest, "until the State equals the server's lists")
+        self._wait_until_no_faults(self._ongoing_writes, "until the writes end")
         self._running |= {name for name, each in self._pods().items() if node_of(each)}
         ended = [each for each in self._replicas if each.poll() is not None]
         self._harness.figures.check(not ended, f"a replica has ended by itself: {self._cluster.notes()}")
@@ -170,13 +174,13 @@ class _Attack:
         """A clock is wrong for some seconds, or until new gangs have started in spite of it."""
         replica, error = self._random.choice([leader, *self._replicas]), next(self._jumps)
         self._when += f", with the clock of the {'leader' if replica is leader else 'standby'} {error} off,"
-        jump(self._harness.folder, replica.pid, error)
+        set_clock_error(self._harness.folder, replica.pid, error)
         self._add_gangs(leader)
         if self._random.random() < 0.3:
             time.sleep(self._random.uniform(1, 5))
         else:
             self._await_gangs()
-        jump(self._harness.folder, replica.pid, timedelta(0))
+        set_clock_error(self._harness.folder, replica.pid, timedelta(0))
 
     def _kill(self, leader: subprocess.Popen[bytes]) -> None:
         leader.kill()
@@ -187,13 +191,13 @@ class _Attack:
     def _fail_over(self, leader: subprocess.Popen[bytes]) -> None:
         """The store loses the last decisions, or all since the last kill. New gangs ask for their room."""
         if self._random.random() < 0.5:
-            with stopped(leader):
+            with paused(leader):
                 self._replicate()
         self._add_gangs(leader)
         self._await_a_decision()
         time.sleep(self._random.choice([0, 1]))
         self._standby.take_over()
-        self._log = self._stack.enter_context(reading(self._store))
+        self._log = self._stack.enter_context(open_log(self._store))
         self._add_gangs(leader)
         self._await_gangs()
         self.forgotten |= {*self.bound, *self.written_when_bound} - self._replicated
@@ -203,7 +207,7 @@ class _Attack:
         self._standby.catch_up()
 
     def _pause(self, leader: subprocess.Popen[bytes]) -> None:
-        with stopped(leader):
+        with paused(leader):
             if self._random.random() < 0.4:
                 self._harness.wait(
                     lambda: self._leader() not in (None, leader), MOST_S, "to replace a leader"
@@ -211,22 +215,23 @@ class _Attack:
             time.sleep(self._random.uniform(0, 1))
 
     def _await_gangs(self) -> None:
-        self._await_none(
-            lambda: [*self._untold(), *self._in_vain()], "until all gangs are whole, or cannot be"
+        self._wait_until_no_faults(
+            lambda: [*self._missing_conditions(), *self._needless_waits()],
+            "until all gangs are whole, or cannot be",
         )
 
-    def _in_vain(self) -> Iterator[str]:
+    def _needless_waits(self) -> Iterator[str]:
         pods = self._pods()
         if _versions(pods) != _versions(self._room.pods):
             yield "the watch of Pods differs from their list"
         refused = gangs_of({name: each for name, each in pods.items() if name.endswith(_REFUSED)})
-        yield from self._room.waiting_in_vain(but=refused)
+        yield from self._room.needless_waits(but=refused)
 
-    def _note(self, write: Write) -> None:
+    def _record_write(self, write: Write) -> None:
         if write.pod in self._running:
             self.written_when_bound.add(write.pod)
 
-    def _writes(self) -> Iterator[str]:
+    def _ongoing_writes(self) -> Iterator[str]:
         self._pods()
         if not self._gateway.rests():
             yield f"the last writes are {self._gateway.writes[-3:]}"
@@ -239,7 +244,7 @@ class _Attack:
                 condition = {"type": "DisruptionTarget", "status": status, "reason": "EvictionByEvictionAPI"}
                 self._cluster.patch("Pod", f"{name}/status", {"status": {"conditions": [condition]}})
 
-    def _await_none(self, faults: Callable[[], Iterable[str]], what: str) -> None:
+    def _wait_until_no_faults(self, faults: Callable[[], Iterable[str]], what: str) -> None:
         """If that takes too long, tell the faults that were seen last, and what the replicas have said."""
         last: list[str] = []
 
@@ -287,10 +292,10 @@ class _Attack:
         return pods
 
     def _unrest(self) -> list[str]:
-        return unrest(self._log, self._cluster, self._pods(), every_backoff=False)
+        return unsettled(self._log, self._cluster, self._pods(), every_backoff=False)
 
-    def _untold(self) -> Iterator[str]:
-        """Tells of waiting Pods without a cause, and of short gangs whose Pods do not say that they are."""
+    def _missing_conditions(self) -> Iterator[str]:
+        """Yield a message for each gang whose waiting Pods lack a condition, or omit that it is short."""
         for name, members in gangs_of(self._pods()).items():
             said = [condition_of(each).get("message", "") for each in members if not node_of(each)]
             if not all(said):

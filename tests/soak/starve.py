@@ -26,7 +26,7 @@ EXPENSIVE: Final = (
 
 def run(harness: Harness, *, pods: int = 3_000, questions: int = 45) -> None:
     """Ask all expensive questions at once, again and again, with half requests held open beside them."""
-    store = harness.file()
+    store = harness.new_file_store()
     harness.apply(store, [pod(f"large-{number}", cpu="2") for number in range(pods)])  # few have room
     with harness.serving(store) as server, half_requests(server):
         for _ in harness.rounds():

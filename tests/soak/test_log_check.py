@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from soak.acknowledged import Change
-from soak.log_check import WrongLog, lost, read_events, wrong_decisions
+from soak.log_check import WrongLog, lost_changes, read_events, wrong_decisions
 
 Payload = dict[str, Any]
 
@@ -59,7 +59,7 @@ def export(batches: list[list[tuple[str, Payload]]], *, time_step: int = 1) -> l
         pytest.param(export(STARTED, time_step=-1), "time goes back at position 2", id="time goes back"),
     ],
 )
-def test_a_wrong_log(log: list[bytes], fault: str) -> None:
+def test_read_events_rejects_truncated_altered_or_time_reversed_log(log: list[bytes], fault: str) -> None:
     with pytest.raises(WrongLog, match=fault):
         read_events(log)
 
@@ -78,7 +78,9 @@ def test_a_wrong_log(log: list[bytes], fault: str) -> None:
         ),
     ],
 )
-def test_decisions(batches: list[list[tuple[str, Payload]]], told: list[str]) -> None:
+def test_wrong_decisions_reports_double_bindings_and_partial_gangs(
+    batches: list[list[tuple[str, Payload]]], told: list[str]
+) -> None:
     assert list(wrong_decisions(read_events(export(batches)))) == told
 
 
@@ -94,7 +96,7 @@ def test_decisions(batches: list[list[tuple[str, Payload]]], told: list[str]) ->
         pytest.param(Change("Pod/default/b", "u2", None), False, id="not deleted"),
     ],
 )
-def test_what_was_acknowledged(change: Change, kept: bool) -> None:
+def test_acknowledged_change_is_reported_lost_only_if_missing_from_log(change: Change, kept: bool) -> None:
     deleted = [("PodDeleted", {"group": "default/g", "key": "default/a", "uid": "u1"})]
     events = read_events(export([*STARTED, deleted]))
-    assert list(lost(events, [change])) == ([] if kept else [change])
+    assert list(lost_changes(events, [change])) == ([] if kept else [change])

@@ -4,7 +4,7 @@ import pytest
 
 from ganger.testing.manifests import Manifest, node, pod
 from real_cluster.cluster import gang_labels
-from soak.room import Room
+from soak.room import GpuUsage
 
 
 def member(name: str, on: str | None = None, **status: str) -> tuple[str, Manifest]:
@@ -17,18 +17,18 @@ def deleted(name: str, on: str) -> tuple[str, Manifest]:
     return "DELETED", member(name, on)[1]
 
 
-def after(*changes: tuple[str, Manifest]) -> Room:
-    room = Room({name: node(name, gpu=3) for name in ("n0", "n1", "n2")})
+def usage_after(*changes: tuple[str, Manifest]) -> GpuUsage:
+    room = GpuUsage({name: node(name, gpu=3) for name in ("n0", "n1", "n2")})
     for each in changes:
         room.see(*each)
     return room
 
 
 def test_a_node_that_was_overbooked_for_a_moment_is_found() -> None:
-    [fault] = after(member("a0", "n0"), member("b0", "n0"), deleted("a0", "n0")).overbooked
+    [fault] = usage_after(member("a0", "n0"), member("b0", "n0"), deleted("a0", "n0")).overbooked
     assert fault.startswith("b0 overbooks n0")
-    assert not after(member("a0", "n0"), deleted("a0", "n0"), member("b0", "n0")).overbooked
-    assert not after(member("a0", "n0", phase="Succeeded"), member("b0", "n0")).overbooked
+    assert not usage_after(member("a0", "n0"), deleted("a0", "n0"), member("b0", "n0")).overbooked
+    assert not usage_after(member("a0", "n0", phase="Succeeded"), member("b0", "n0")).overbooked
 
 
 @pytest.mark.parametrize(
@@ -44,6 +44,8 @@ def test_a_node_that_was_overbooked_for_a_moment_is_found() -> None:
         pytest.param([member("a1"), deleted("c0", "n1")], True, id="a gang that is gone keeps no room"),
     ],
 )
-def test_a_gang_that_waits_in_vain_is_found(changes: list[tuple[str, Manifest]], is_in_vain: bool) -> None:
-    faults = after(member("b0", "n0"), member("a0"), *changes).waiting_in_vain()
+def test_gang_is_reported_if_it_waits_although_unreserved_gpus_suffice(
+    changes: list[tuple[str, Manifest]], is_in_vain: bool
+) -> None:
+    faults = usage_after(member("b0", "n0"), member("a0"), *changes).needless_waits()
     assert [each.split()[0] for each in faults] == ["a"] * is_in_vain

@@ -4,7 +4,7 @@ from typing import Final
 
 from soak.acknowledged import Acknowledged
 from soak.clients import writing
-from soak.harness import PATIENCE_S, Harness, elsewhere
+from soak.harness import PATIENCE_S, Harness, on_other_machine
 
 MOST_S: Final = 5
 """Until a gang is started, whichever server it was sent to."""
@@ -15,7 +15,7 @@ MOST_WARNINGS: Final = 1
 
 def run(harness: Harness) -> None:
     """Both servers are written to, and start what either was sent."""
-    acknowledged, twin = Acknowledged(), elsewhere("twin")
+    acknowledged, twin = Acknowledged(), on_other_machine("twin")
     with (
         harness.database() as store,
         harness.serving(store, through=twin) as first,

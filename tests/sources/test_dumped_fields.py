@@ -78,7 +78,7 @@ def plant_secrets(value: Any, field: str = "") -> None:
 
 
 @pytest.mark.parametrize("name", sample(list(CLUSTERS), every=12))
-def test_a_dump_gives_the_log_of_its_cluster(name: str, tmp_path: Path) -> None:
+def test_trimmed_dump_yields_the_same_events_as_the_full_objects(name: str, tmp_path: Path) -> None:
     whole, dump = save(tmp_path, CLUSTERS[name])
     assert log_of(dump) == log_of(whole)
 
@@ -86,13 +86,15 @@ def test_a_dump_gives_the_log_of_its_cluster(name: str, tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "watch", sample(WATCHES, every=8), ids=lambda path: f"{path.parent.name}/{path.stem}"
 )
-def test_a_dump_gives_the_log_of_a_cluster_in_the_middle_of_a_recording(watch: Path, tmp_path: Path) -> None:
+def test_trimmed_dump_taken_mid_recording_yields_same_events_as_full_objects(
+    watch: Path, tmp_path: Path
+) -> None:
     changes = read_changes(watch)
     whole, dump = save(tmp_path, as_listed(changes[: len(changes) * 2 // 3])["items"])
     assert log_of(dump) == log_of(whole)
 
 
-def test_no_kind_keeps_a_field_that_is_not_read(tmp_path: Path) -> None:
+def test_dump_drops_unread_fields_with_secrets_from_every_kind(tmp_path: Path) -> None:
     of_kind = {(each["apiVersion"], each["kind"]): each for objects in CLUSTERS.values() for each in objects}
     claims = yaml.safe_load_all((TESTS / "support" / "objects" / "claim_kinds.yaml").read_text())
     objects = deepcopy([*of_kind.values(), *claims])
@@ -103,7 +105,7 @@ def test_no_kind_keeps_a_field_that_is_not_read(tmp_path: Path) -> None:
     assert [each["kind"] for each in saved if SECRET in json.dumps(each)] == []
 
 
-def test_a_dump_has_no_output_of_a_program_and_no_event_that_is_not_read(tmp_path: Path) -> None:
+def test_dump_omits_container_output_and_unused_kubernetes_events(tmp_path: Path) -> None:
     states = [
         {"terminated": {"exitCode": 1, "reason": "Error", "message": f"password {SECRET} is wrong"}},
         {"terminated": {"exitCode": 128, "reason": "StartError", "message": f'exec: "{SECRET}": not found'}},
@@ -131,7 +133,7 @@ def test_a_dump_has_no_output_of_a_program_and_no_event_that_is_not_read(tmp_pat
     assert log_of(dump) == log_of(whole)
 
 
-def test_a_dump_names_an_object_that_cannot_be_read(tmp_path: Path) -> None:
+def test_dump_skips_too_deeply_nested_object_and_records_a_warning(tmp_path: Path) -> None:
     nested: Any = SECRET
     for _ in range(40):
         nested = {"a": nested}

@@ -69,14 +69,14 @@ def map_all(monkeypatch):
     ids=lambda text: str(len(text)),
 )
 @pytest.mark.parametrize("packed", [bytes, gzip.compress])
-def test_a_mapped_text_is_read_like_one_in_memory(tmp_path, map_all, text, packed):
+def test_memory_mapped_dump_parses_like_one_read_into_memory(tmp_path, map_all, text, packed):
     (tmp_path / "f").write_bytes(packed(text.encode()))
     expected = read(tmp_path / "f")
     map_all()
     assert read(tmp_path / "f") == expected
 
 
-def test_only_a_dump_in_json_may_be_larger_than_other_text(tmp_path, map_all, monkeypatch):
+def test_only_json_dumps_may_exceed_the_in_memory_size_limit(tmp_path, map_all, monkeypatch):
     map_all()
     for module in ("limits", "parts"):
         monkeypatch.setattr(f"ganger.sources.saved.{module}.MOST_WHOLE", 200)
@@ -88,7 +88,7 @@ def test_only_a_dump_in_json_may_be_larger_than_other_text(tmp_path, map_all, mo
 
 
 @given(st.lists(st.sampled_from([b'"metadata"', b"a", b"b", b" " * 30]), max_size=30).map(b"".join))
-def test_only_different_objects_allow_more_bytes(piece):
+def test_size_allowance_grows_only_with_distinct_objects(piece):
     objects = set(piece.split(b'"metadata"')[1:])
     with patch.object(limits, "_LARGE_OBJECT", 50):
         assert limits._bytes_beyond_objects(piece) == max(len(piece) - 50 * len(objects), 0)
@@ -112,13 +112,13 @@ def assert_same_values(text):
 
 
 @pytest.mark.parametrize("form", ["a: %s\n", "%s: a\n", "a:\n- %s\n", "a: 1\na: %s\n", "a: |\n  %s\nb: c\n"])
-def test_awkward_words_in_yaml(form):
+def test_fast_yaml_parser_agrees_with_full_parser_on_ambiguous_scalars(form):
     for word in WORDS:
         assert_same_values((form % word).encode())
 
 
 @given(st.lists(st.tuples(*map(st.sampled_from, (["", "", "  ", "- "], WORDS, [": ", ":\n  ", " "], WORDS)))))
-def test_any_lines_in_yaml(lines):
+def test_fast_yaml_parser_agrees_with_full_parser_on_random_lines(lines):
     assert_same_values("".join(f"{''.join(line)}\n" for line in lines).encode())
 
 
@@ -143,32 +143,32 @@ POD = f"  kind: Pod\n  spec:\n    containers:\n{ENV}      name: main\n"
         pytest.param(POD.replace("containers", "steps"), id="no Pod"),
     ],
 )
-def test_variables_that_are_parsed_apart_have_the_same_values(text):
+def test_separately_parsed_env_lists_match_the_full_yaml_parser(text):
     assert try_fast_yaml_parse(text.encode()) is not None
     assert_same_values(text.encode())
 
 
 @given(st.lists(st.tuples(st.integers(0, 7), st.integers(2, 10), *[st.sampled_from(["", "- ", *WORDS])] * 2)))
-def test_any_lines_among_variables(changes):
+def test_fast_yaml_parser_agrees_on_random_lines_inserted_in_env_lists(changes):
     lines = POD.splitlines()
     for at, indent, key, value in changes[:2]:
         lines.insert(at, f"{' ' * indent}{key}: {value}")
     assert_same_values("\n".join([*lines, ""]).encode())
 
 
-def test_replicas_share_their_variables_and_duplicate_keys_are_seen():
+def test_fast_yaml_parser_shares_equal_env_lists_and_declines_duplicate_keys():
     _, one, other = (try_fast_yaml_parse(POD.replace("main", name).encode())[0] for name in "abc")
     assert one["spec"]["containers"][0]["env"] is other["spec"]["containers"][0]["env"]
     assert not any(map(try_fast_yaml_parse, [POD.replace("value", "name").encode()] * 2))
 
 
-def test_what_kubectl_prints_is_read_quickly_and_bombs_are_not():
+def test_fast_yaml_parser_accepts_kubectl_output_and_declines_yaml_bombs():
     assert all(try_fast_yaml_parse(yaml.safe_dump(json.loads(json.dumps(each))).encode()) for each in ITEMS)
     for bomb in (b"a: " + b"[" * 100_000, b"a:\n" + b"- " * 200 + b"b", b"a: &a [b]\nc: *a\n"):
         assert try_fast_yaml_parse(bomb) is None
 
 
-def test_a_log_in_memory_answers_like_a_stored_one(tmp_path):
+def test_in_memory_log_returns_the_same_query_results_as_a_stored_log(tmp_path):
     (tmp_path / "f").write_text(LIST)
     with closing(open_store(str(tmp_path / "db"), create=True)) as store:
         stored = Cluster.open(store, "stored", clock=VirtualClock(0))

@@ -11,7 +11,7 @@ from support.api_servers.scripted_api_server import (
     Reply,
     Request,
     ScriptedApiServer,
-    made,
+    http_reply,
     recorded_body,
     write_kubeconfig,
 )
@@ -60,7 +60,7 @@ def test_twenty_thousand_pods_are_read_in_little_memory(server: ScriptedApiServe
         end = begin + PAGE
         items = ",".join(pod.replace("NAME", f"pod-{number}") for number in range(begin, end))
         rest = "" if end == PODS else str(end)
-        return made(f'{{"metadata": {{"continue": "{rest}"}}, "items": [{items}]}}'.encode())
+        return http_reply(f'{{"metadata": {{"continue": "{rest}"}}, "items": [{items}]}}'.encode())
 
     server.answer("/api/v1/pods", page)
     write_kubeconfig(tmp_path, server.url)

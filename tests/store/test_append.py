@@ -35,7 +35,7 @@ def test_a_batch_gets_the_next_positions(log: EventLog, size: int) -> None:
     verify_log(log, deep=True)
 
 
-def test_the_chain_starts_from_zero_bytes_and_runs_through_batches(log: EventLog) -> None:
+def test_hash_chain_starts_at_genesis_and_continues_across_batches(log: EventLog) -> None:
     log.append([draft()], at=1)
     log.append([draft()], at=1)
     one, two = log.read()
@@ -43,7 +43,7 @@ def test_the_chain_starts_from_zero_bytes_and_runs_through_batches(log: EventLog
     assert two.hash == chained_hash(one.hash, two.line)
 
 
-def test_streams_of_one_store_know_nothing_of_each_other(log: EventLog, new_log: NewLog) -> None:
+def test_streams_of_one_store_have_independent_positions_and_times(log: EventLog, new_log: NewLog) -> None:
     other = new_log()
     log.append(drafts(3), at=5)
     assert other.append(drafts(2), at=1).last == 2
@@ -52,7 +52,7 @@ def test_streams_of_one_store_know_nothing_of_each_other(log: EventLog, new_log:
     assert [verify_log(each, deep=True).position for each in (log, other)] == [3, 2]
 
 
-def test_time_never_goes_back(log: EventLog) -> None:
+def test_earlier_timestamp_is_clamped_to_that_of_the_previous_event(log: EventLog) -> None:
     log.append([draft()], at=10)
     log.append([draft()], at=4)
     log.append([draft()], at=11)
@@ -68,7 +68,9 @@ def test_an_empty_batch_appends_nothing(log: EventLog) -> None:
 
 @pytest.mark.parametrize("size", [0, 1, BULK])
 @pytest.mark.parametrize("expected", [0, 1, 3])
-def test_another_head_than_expected_appends_nothing(log: EventLog, expected: int, size: int) -> None:
+def test_wrong_expected_position_raises_conflict_and_appends_nothing(
+    log: EventLog, expected: int, size: int
+) -> None:
     log.append(drafts(2), at=1)
     with pytest.raises(PositionConflict) as caught:
         log.append(drafts(size), at=1, expected=expected)
@@ -77,7 +79,7 @@ def test_another_head_than_expected_appends_nothing(log: EventLog, expected: int
     assert log.append(drafts(size), at=1, expected=2).last == 2 + size
 
 
-def test_a_head_that_another_log_object_moved_is_seen(log: EventLog) -> None:
+def test_append_notices_events_appended_by_another_event_log_instance(log: EventLog) -> None:
     """Each object guesses the head from its own last append."""
     other = EventLog(log.store, log.stream)
     log.append([draft("a")], at=1)
@@ -90,7 +92,7 @@ def test_a_head_that_another_log_object_moved_is_seen(log: EventLog) -> None:
     verify_log(log, deep=True)
 
 
-def test_a_repeated_key_gives_the_first_result(log: EventLog) -> None:
+def test_repeated_idempotency_key_returns_first_result_without_appending(log: EventLog) -> None:
     first = log.append(drafts(2), at=1, idempotency_key="k")
     log.append([draft("later")], at=2)
     again = log.append(drafts(2), at=3, expected=0, epoch=77, idempotency_key="k")
@@ -98,12 +100,12 @@ def test_a_repeated_key_gives_the_first_result(log: EventLog) -> None:
     assert log.head().position == 3
 
 
-def test_a_key_is_of_its_stream(log: EventLog, new_log: NewLog) -> None:
+def test_idempotency_keys_are_scoped_to_their_stream(log: EventLog, new_log: NewLog) -> None:
     log.append([draft("a")], at=1, idempotency_key="k")
     assert not new_log().append([draft("b")], at=1, idempotency_key="k").replayed
 
 
-def test_a_key_used_for_other_events_is_refused(log: EventLog) -> None:
+def test_idempotency_key_reused_for_different_events_is_rejected(log: EventLog) -> None:
     log.append(drafts(2), at=1, idempotency_key="k")
     for others in (drafts(1), drafts(3), [draft("p0"), draft("p1", cause=1)], []):
         with pytest.raises(IdempotencyMismatch):
@@ -111,13 +113,13 @@ def test_a_key_used_for_other_events_is_refused(log: EventLog) -> None:
     assert log.head().position == 2
 
 
-def test_a_refused_append_leaves_its_key_free(log: EventLog) -> None:
+def test_rejected_append_does_not_consume_its_idempotency_key(log: EventLog) -> None:
     with pytest.raises(PositionConflict):
         log.append([draft()], at=1, expected=5, idempotency_key="k")
     assert not log.append([draft()], at=1, idempotency_key="k").replayed
 
 
-def test_an_old_epoch_appends_nothing(log: EventLog) -> None:
+def test_append_with_stale_lease_epoch_is_rejected(log: EventLog) -> None:
     old = acquire(log.store, log.stream, "one")
     log.append([draft()], at=1, epoch=old.epoch)
     new = acquire(log.store, log.stream, "two", abandoned=old.epoch)
@@ -129,7 +131,7 @@ def test_an_old_epoch_appends_nothing(log: EventLog) -> None:
 
 
 @pytest.mark.parametrize("size", [1, BULK])
-def test_a_guard_sees_what_came_after_its_snapshot(log: EventLog, size: int) -> None:
+def test_guard_gets_events_after_snapshot_position_and_can_veto_append(log: EventLog, size: int) -> None:
     seen: list[list[int]] = []
 
     def guard(tail: object) -> bool:
@@ -151,7 +153,7 @@ def test_a_guard_sees_what_came_after_its_snapshot(log: EventLog, size: int) -> 
     assert log.head() == head
 
 
-def test_a_guard_sees_what_another_log_object_appended(log: EventLog) -> None:
+def test_guard_can_veto_append_after_another_instance_appended(log: EventLog) -> None:
     log.append([draft("a")], at=1)
     EventLog(log.store, log.stream).append([draft("b")], at=1)
     with pytest.raises(CommitConflict):
@@ -159,20 +161,20 @@ def test_a_guard_sees_what_another_log_object_appended(log: EventLog) -> None:
     assert log.head().position == 2
 
 
-def test_a_guard_and_its_snapshot_go_together(log: EventLog) -> None:
+def test_guard_without_snapshot_position_raises_value_error(log: EventLog) -> None:
     with pytest.raises(ValueError, match="must be given together"):
         log.append([draft()], at=1, guard=lambda tail: True)
 
 
 @pytest.mark.parametrize("subjects", [("b", "a"), ("a", "a")])
-def test_subjects_out_of_order_are_the_callers_mistake(log: EventLog, subjects: tuple[str, ...]) -> None:
+def test_unsorted_or_duplicate_subjects_raise_value_error(log: EventLog, subjects: tuple[str, ...]) -> None:
     wrong = msgspec.structs.replace(draft(), subjects=subjects)
     with pytest.raises(ValueError, match="sorted"):
         log.append([wrong], at=1)
 
 
 @pytest.mark.parametrize("warm", [False, True], ids=["first append", "later append"])
-def test_independent_batches_have_independent_outcomes(log: EventLog, warm: bool) -> None:
+def test_append_all_accepts_or_rejects_each_batch_independently(log: EventLog, warm: bool) -> None:
     start = log.append(drafts(2), at=1).last if warm else 0
     outcomes = log.append_all(
         [
@@ -203,7 +205,7 @@ def test_independent_batches_have_independent_outcomes(log: EventLog, warm: bool
     verify_log(log, deep=True)
 
 
-def test_only_refused_batches_append_nothing(log: EventLog) -> None:
+def test_append_all_of_only_rejected_and_empty_batches_appends_nothing(log: EventLog) -> None:
     log.append([draft()], at=1)
     outcomes = log.append_all([EventBatch(drafts=[draft()], at=1, expected=7), EventBatch(drafts=[], at=1)])
     assert isinstance(outcomes[0], PositionConflict)
@@ -212,7 +214,7 @@ def test_only_refused_batches_append_nothing(log: EventLog) -> None:
 
 
 @pytest.mark.parametrize("moved", [1, 2], ids=["by as much as the first batch", "by more"])
-def test_batches_that_build_on_each_other_stand_or_fall_together(log: EventLog, moved: int) -> None:
+def test_append_all_with_expected_position_is_all_or_nothing(log: EventLog, moved: int) -> None:
     log.append([draft()], at=1)
     EventLog(log.store, log.stream).append(drafts(moved), at=1)  # as another process would
     batches = [EventBatch(drafts=[draft()], at=1), EventBatch(drafts=[draft()], at=1)]
@@ -224,7 +226,9 @@ def test_batches_that_build_on_each_other_stand_or_fall_together(log: EventLog, 
     verify_log(log, deep=True)
 
 
-def test_object_ids_survive_being_forgotten(log: EventLog, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_history_stays_complete_after_object_id_cache_eviction(
+    log: EventLog, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("ganger.store.log.MAX_CACHED_IDS", 3)
     for _ in range(3):
         log.append(drafts(5), at=1)

@@ -51,7 +51,7 @@ def archive(log: EventLog) -> bytes:
     return exported(log)
 
 
-def test_the_form_of_a_file(archive: bytes, log: EventLog) -> None:
+def test_export_has_a_header_and_one_hashed_line_per_event(archive: bytes, log: EventLog) -> None:
     header, *lines = archive.splitlines(keepends=True)
     assert json.loads(header) == {
         "chainHash": "0" * 64,
@@ -69,7 +69,7 @@ def test_the_form_of_a_file(archive: bytes, log: EventLog) -> None:
 
 @pytest.mark.sampled(every=2)
 @given(st.lists(any_drafts(max_size=5), max_size=5))
-def test_there_and_back_is_the_same_log(new_log: NewLog, batches: list[list[Draft]]) -> None:
+def test_export_then_import_reproduces_the_same_log(new_log: NewLog, batches: list[list[Draft]]) -> None:
     log = new_log()
     for number, batch in enumerate(batches):
         log.append(batch, at=number)
@@ -81,7 +81,7 @@ def test_there_and_back_is_the_same_log(new_log: NewLog, batches: list[list[Draf
     verify_log(back, deep=True)
 
 
-def test_a_large_log(log: EventLog, new_log: NewLog) -> None:
+def test_large_log_imports_completely_and_reports_progress(log: EventLog, new_log: NewLog) -> None:
     for number in range(5):
         log.append([*drafts(1000, f"{number}-"), draft("shared")], at=number)
     told: list[int] = []
@@ -94,7 +94,9 @@ def test_a_large_log(log: EventLog, new_log: NewLog) -> None:
 
 
 @pytest.mark.parametrize("name", ["x.jsonl", "x.jsonl.zst"])
-def test_files(archive: bytes, log: EventLog, new_log: NewLog, tmp_path: Path, name: str) -> None:
+def test_plain_and_zstd_archive_files_round_trip(
+    archive: bytes, log: EventLog, new_log: NewLog, tmp_path: Path, name: str
+) -> None:
     path = tmp_path / name
     with open_archive(path, "w") as out:
         assert export_log(log, out) == log.head()
@@ -108,19 +110,21 @@ def test_files(archive: bytes, log: EventLog, new_log: NewLog, tmp_path: Path, n
         assert import_log(back.store, back.stream, source) == log.head()
 
 
-def test_part_of_a_log(archive: bytes, log: EventLog, new_log: NewLog) -> None:
+def test_export_until_writes_a_prefix_and_rejects_position_past_head(
+    archive: bytes, log: EventLog, new_log: NewLog
+) -> None:
     assert list(imported(new_log, exported(log, until=4)).read()) == list(log.read(0, 4))
     with pytest.raises(StoreError, match="no position 6"):
         exported(log, until=6)
 
 
-def test_an_empty_log(log: EventLog, new_log: NewLog) -> None:
+def test_empty_log_exports_only_a_header_and_imports_as_empty(log: EventLog, new_log: NewLog) -> None:
     archive = exported(log)
     assert len(archive.splitlines()) == 1
     assert imported(new_log, archive).head().position == 0
 
 
-def test_a_stream_that_has_events_is_left_alone(archive: bytes, log: EventLog, new_log: NewLog) -> None:
+def test_import_into_a_non_empty_stream_is_rejected(archive: bytes, log: EventLog, new_log: NewLog) -> None:
     other = new_log()
     other.append([draft("mine")], at=1)
     with pytest.raises(StreamNotEmpty):
@@ -140,7 +144,7 @@ def edit(line: int, old: bytes, new: bytes) -> Callable[[bytes], bytes]:
     return change
 
 
-def keep(count: int, cut: int = 0) -> Callable[[bytes], bytes]:
+def truncate(count: int, cut: int = 0) -> Callable[[bytes], bytes]:
     """The first `count` lines, without the last `cut` bytes."""
     return lambda archive: b"".join(archive.splitlines(keepends=True)[:count])[: -cut or None]
 
@@ -171,13 +175,13 @@ def swap_lines(archive: bytes) -> bytes:
         pytest.param(edit(3, b"\n", b"\n\n"), 4, 3, "cut off", id="empty line"),
         pytest.param(swap_lines, 4, 3, "does not match", id="swapped"),
         pytest.param(lambda a: a.replace(a.splitlines(True)[3], b""), 4, 3, "does not match", id="dropped"),
-        pytest.param(keep(4), 5, 4, "cut off after position 3 of 5", id="cut between lines"),
-        pytest.param(keep(4, 10), 4, 3, "cut off", id="cut in a line"),
-        pytest.param(keep(6, 1), 6, 5, "cut off", id="last newline missing"),
+        pytest.param(truncate(4), 5, 4, "cut off after position 3 of 5", id="cut between lines"),
+        pytest.param(truncate(4, 10), 4, 3, "cut off", id="cut in a line"),
+        pytest.param(truncate(6, 1), 6, 5, "cut off", id="last newline missing"),
         pytest.param(lambda a: a + a.splitlines(True)[5], 7, None, "more lines follow", id="more"),
     ],
 )
-def test_a_bad_file_is_refused_whole(
+def test_corrupt_archive_is_rejected_with_line_number_and_imports_nothing(
     archive: bytes,
     new_log: NewLog,
     change: Callable[[bytes], bytes],
@@ -208,7 +212,9 @@ def test_a_flipped_bit_anywhere_is_found(new_log: NewLog, data: st.DataObject) -
 
 
 @pytest.mark.parametrize("damage", ["cut", "flip", "flip early"])
-def test_a_damaged_compressed_file(archive: bytes, log: EventLog, tmp_path: Path, damage: str) -> None:
+def test_truncated_or_corrupt_zstd_archive_raises_bad_archive(
+    archive: bytes, log: EventLog, tmp_path: Path, damage: str
+) -> None:
     path = tmp_path / "x.zst"
     compressed = bytearray(zstandard.ZstdCompressor(write_checksum=True).compress(archive))
     if damage == "cut":
@@ -227,7 +233,7 @@ def test_a_damaged_compressed_file(archive: bytes, log: EventLog, tmp_path: Path
         pytest.param("x.jsonl", zstandard.ZstdCompressor().compress, id="compressed, in spite of its name"),
     ],
 )
-def test_what_a_file_holds_says_how_it_is_read(
+def test_compression_is_detected_by_content_not_by_file_extension(
     archive: bytes, tmp_path: Path, name: str, pack: Callable[[bytes], bytes]
 ) -> None:
     (tmp_path / name).write_bytes(pack(archive))
@@ -242,7 +248,7 @@ def test_what_a_file_holds_says_how_it_is_read(
         pytest.param(lambda archive: b"", "it is empty", id="empty"),
     ],
 )
-def test_a_file_that_was_converted_says_so(
+def test_read_archive_error_identifies_gzipped_or_empty_input(
     archive: bytes, spoil: Callable[[bytes], bytes], message: str
 ) -> None:
     with pytest.raises(BadArchive, match=message):
@@ -272,11 +278,11 @@ def test_the_published_verifier_checks_a_real_export(archive: bytes, log: EventL
 
     good = run(archive)
     assert (good.returncode, good.stdout) == (0, f"5 events, head {log.head().hash.hex()}\n")
-    for change in (edit(4, b"default", b"defaulf"), swap_lines, keep(4)):
+    for change in (edit(4, b"default", b"defaulf"), swap_lines, truncate(4)):
         assert run(change(archive)).returncode != 0
 
 
-def test_the_page_says_what_the_hash_is_of(archive: bytes) -> None:
+def test_first_event_hash_is_sha256_of_genesis_plus_event_line(archive: bytes) -> None:
     _, first, *_ = archive.splitlines()
     line = first[len(b'{"hash":"') + 64 + len(b'","event":') : -1]
     assert json.loads(first)["hash"] == hashlib.sha256(GENESIS + line).hexdigest()

@@ -65,7 +65,9 @@ def restored(store: Store, backup: bytes) -> list[BackedUpCluster]:
 
 
 @pytest.mark.sampled(every=4)
-def test_everything_comes_back(store: Store, other: Store) -> None:
+def test_restore_recovers_all_logs_forks_and_idempotency_keys_with_new_epochs(
+    store: Store, other: Store
+) -> None:
     """Several clusters, a window of one, a fork, idempotency keys, leases."""
     first, second = EventLog(store, "a"), EventLog(store, "ü")
     first.append(drafts(3), at=1, idempotency_key="k1")
@@ -101,7 +103,7 @@ def events_of(store: Store, name: str) -> list[StoredEvent]:
 
 @settings(max_examples=rounds(5, ci=100))
 @given(st.lists(st.tuples(st.sampled_from(["a", "b"]), any_drafts(max_size=4)), max_size=6))
-def test_a_backup_of_what_was_restored_is_the_same(
+def test_backup_of_a_restored_store_equals_the_original_backup(
     tmp_path_factory: pytest.TempPathFactory, batches: list[tuple[str, list[Draft]]]
 ) -> None:
     folder = tmp_path_factory.mktemp("stores")
@@ -123,7 +125,9 @@ def contents(backup: bytes) -> list[bytes]:
 
 
 @pytest.mark.sampled(every=4)
-def test_a_store_that_is_written_to(location: str, store: Store, other: Store) -> None:
+def test_backup_during_concurrent_writes_is_a_consistent_prefix(
+    location: str, store: Store, other: Store
+) -> None:
     """A backup is a prefix of what another process appends as fast as it can, and does not hold it up."""
     writer = Forked(
         [str(TESTS / "crash" / "acknowledging.py"), location, "busy"], stdout=subprocess.PIPE, text=True
@@ -191,7 +195,7 @@ def altered(old: bytes, new: bytes) -> Callable[[bytes], bytes]:
         ),
     ],
 )
-def test_a_bad_file_is_refused_whole(
+def test_corrupt_backup_is_rejected_and_restores_nothing(
     sqlite_store: Store, tmp_path: Path, change: Callable[[bytes], bytes], text: str
 ) -> None:
     with closing(open_store(str(tmp_path / "source.db"), create=True, durable=False)) as source:
@@ -228,7 +232,7 @@ def test_a_restore_that_is_killed_leaves_an_empty_store(location: str, store: St
     assert verify_log(EventLog(store, "a"), deep=True) == saved.head
 
 
-def test_a_store_with_clusters_is_left_alone(store: Store) -> None:
+def test_restore_into_a_non_empty_store_is_rejected(store: Store) -> None:
     EventLog(store, "mine").append([draft()], at=1)
     backup = backup_of(store)
     with pytest.raises(StoreNotEmpty, match="is not empty, it has cluster 'mine': restore into a new store"):

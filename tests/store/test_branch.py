@@ -30,7 +30,7 @@ def _append(log: EventLog, events: Sequence[Draft], start: int) -> None:
     limit=st.none() | st.integers(0, 20),
     newest_first=st.booleans(),
 )
-def test_it_reads_like_a_log_that_went_on(
+def test_branch_reads_like_one_log_of_shared_then_own_events(
     new_log: Callable[[], EventLog],
     common: list[Draft],
     own: list[Draft],
@@ -59,7 +59,7 @@ def test_it_reads_like_a_log_that_went_on(
         assert list(branch.events_of_type(kind, **chosen)) == list(whole.events_of_type(kind, **chosen))
 
 
-def test_the_other_log_stays_as_it_is(log: EventLog) -> None:
+def test_appending_to_a_branch_leaves_the_parent_log_unchanged(log: EventLog) -> None:
     log.append(drafts(3), at=1)
     before = log.head()
 
@@ -71,7 +71,7 @@ def test_the_other_log_stays_as_it_is(log: EventLog) -> None:
     assert list(branch.read()) != list(log.read())
 
 
-def test_it_is_appended_to_on_conditions(log: EventLog) -> None:
+def test_branch_append_enforces_expected_position_and_guard(log: EventLog) -> None:
     log.append(drafts(2), at=1)
     branch = Branch(log, 2)
     branch.append([draft("x")], at=2, expected=2)
@@ -83,18 +83,18 @@ def test_it_is_appended_to_on_conditions(log: EventLog) -> None:
     assert branch.append([draft("y")], at=3, guard=lambda tail: len(tail) == 2, snapshot_position=1).last == 4
 
 
-def test_a_key_is_new_to_it(log: EventLog) -> None:
+def test_branch_does_not_inherit_idempotency_keys_of_its_parent(log: EventLog) -> None:
     log.append([draft("a")], at=1, idempotency_key="k")
 
     assert Branch(log, 1).append([draft("b")], at=1, idempotency_key="k").first == 2
 
 
-def test_it_begins_where_there_is_something(log: EventLog) -> None:
+def test_branching_at_a_position_past_the_head_is_rejected(log: EventLog) -> None:
     with pytest.raises(StoreError, match="has no position 1"):
         Branch(log, 1)
 
 
-def test_snapshots(log: EventLog) -> None:
+def test_branch_loads_its_start_or_parent_snapshots_and_saves_none(log: EventLog) -> None:
     log.append(drafts(3), at=1)
     kept = Snapshots(log.store, log.stream, format=1)
     kept.save(1, log.read_positions([1])[0].hash, b"old")

@@ -15,16 +15,16 @@ from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog
 from support.commands.forking import Forked
 from support.stores.drafts import draft
-from support.stores.growing import Heard, wait_for
 from support.stores.postgres import Postgres
+from support.stores.waiting import Subscriber, wait_for
 
 NewLog = Callable[[], EventLog]
 
 
 @pytest.fixture
-def heard(log: EventLog) -> Iterator[Heard]:
+def heard(log: EventLog) -> Iterator[Subscriber]:
     """What is heard of the stream of `log`."""
-    with Heard(log.store, log.stream) as heard:
+    with Subscriber(log.store, log.stream) as heard:
         yield heard
 
 
@@ -37,7 +37,9 @@ def elsewhere(log: EventLog) -> Iterator[EventLog]:
 
 
 @pytest.mark.parametrize("writer", ["log", "elsewhere"])
-def test_each_growth_is_told(heard: Heard, writer: str, request: pytest.FixtureRequest) -> None:
+def test_subscriber_is_notified_of_each_append(
+    heard: Subscriber, writer: str, request: pytest.FixtureRequest
+) -> None:
     log: EventLog = request.getfixturevalue(writer)
     for position in range(1, 6):
         log.append([draft()], at=1)
@@ -45,18 +47,18 @@ def test_each_growth_is_told(heard: Heard, writer: str, request: pytest.FixtureR
     assert heard.positions == [1, 2, 3, 4, 5]
 
 
-def test_what_grew_before_is_told_or_known(store: Store) -> None:
+def test_new_subscriber_learns_position_of_earlier_appends(store: Store) -> None:
     log = EventLog(store, "default")
     log.append([draft(), draft()], at=1)
-    with Heard(store, "default") as first:
+    with Subscriber(store, "default") as first:
         assert first.wait(2)
         assert first.positions == [2]
-        with Heard(store, "default") as second:
+        with Subscriber(store, "default") as second:
             assert second.wait(2, 0)
 
 
 @pytest.mark.sampled(every=2)
-def test_another_process_is_heard(heard: Heard, log: EventLog) -> None:
+def test_subscriber_is_notified_of_append_by_another_process(heard: Subscriber, log: EventLog) -> None:
     code = (
         "import sys; from ganger.store.engine import open_store; from ganger.store.log import EventLog;"
         "from ganger.domain.log.envelope import Draft;"
@@ -72,7 +74,7 @@ def test_another_process_is_heard(heard: Heard, log: EventLog) -> None:
 def test_any_number_of_streams_takes_one_thread_and_one_connection(store: Store) -> None:
     before = threading.active_count()
     streams = [f"stream-{number}" for number in range(20)]
-    heard = [Heard(store, stream) for stream in streams]
+    heard = [Subscriber(store, stream) for stream in streams]
     for each in heard:
         each.__enter__()
     assert threading.active_count() == before + 1
@@ -84,9 +86,9 @@ def test_any_number_of_streams_takes_one_thread_and_one_connection(store: Store)
     assert threading.active_count() == before
 
 
-def test_who_has_unsubscribed_is_told_no_more(store: Store) -> None:
+def test_unsubscribed_listener_gets_no_more_notifications(store: Store) -> None:
     log = EventLog(store, "default")
-    with Heard(store, "default") as first, Heard(store, "default") as second:
+    with Subscriber(store, "default") as first, Subscriber(store, "default") as second:
         log.append([draft()], at=1)
         assert first.wait(1)
         assert second.wait(1)
@@ -103,16 +105,16 @@ def test_a_subscriber_that_fails_does_not_silence_the_others(
         raise RuntimeError("a defect")
 
     store.change_feed.subscribe(fail)
-    with Heard(store, "default") as heard:
+    with Subscriber(store, "default") as heard:
         for position in (1, 2):
             EventLog(store, "default").append([draft()], at=1)
             assert heard.wait(position)
     assert "internal error after cluster 'default' reached position 1" in caplog.text
 
 
-def test_closing_the_store_ends_it(store: Store) -> None:
+def test_closing_the_store_stops_notifications_and_the_feed_thread(store: Store) -> None:
     before = threading.active_count()
-    with Heard(store, "default") as heard:
+    with Subscriber(store, "default") as heard:
         store.close()
         EventLog(store, "default").append([draft()], at=1)
         assert not heard.wait(1, 0)
@@ -127,7 +129,7 @@ def test_closing_the_store_ends_it(store: Store) -> None:
         pytest.param("true", True, id="every connection"),
     ],
 )
-def test_a_lost_connection_is_made_again(
+def test_feed_reconnects_after_lost_connection_and_misses_no_append(
     postgres: Postgres, postgres_url: str, lost: str, deaf: bool
 ) -> None:
     """The server ends connections and takes no new ones for a while; another process goes on appending."""
@@ -137,7 +139,7 @@ def test_a_lost_connection_is_made_again(
         for name in ("listening", "writing")
     )
     log = EventLog(writing, "default")
-    with Heard(listening, "default") as heard, psycopg.connect(postgres.uri, autocommit=True) as admin:
+    with Subscriber(listening, "default") as heard, psycopg.connect(postgres.uri, autocommit=True) as admin:
         for position in (1, 2):  # as often as it takes until the writer has all connections that it needs
             log.append([draft()], at=1)
             assert heard.wait(position)
@@ -163,14 +165,14 @@ def test_a_lost_connection_is_made_again(
     writing.close()
 
 
-def test_listening_costs_little(heard: Heard) -> None:
+def test_idle_change_feed_uses_little_cpu(heard: Subscriber) -> None:
     """No busy loop: most of the time is spent asleep."""
     before = time.process_time()
     assert not heard.wait(1, 0.5)
     assert time.process_time() - before < 0.25
 
 
-def test_a_notice_that_comes_during_a_check_is_not_left_until_the_next(
+def test_notify_arriving_during_stalled_session_check_is_delivered_at_once(
     postgres_store: Store, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     notify = (

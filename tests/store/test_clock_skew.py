@@ -45,7 +45,7 @@ class Machine:
         (-3 * SECOND, -3 * SECOND),
     ],
 )
-def test_the_time_that_a_question_takes_is_no_skew(off: int, skew: int) -> None:
+def test_query_round_trip_time_is_not_measured_as_clock_skew(off: int, skew: int) -> None:
     machine = Machine()
     machine.off = off
     assert ClockSkew(machine.database).measure_skew(machine.wall) == skew
@@ -58,9 +58,7 @@ def test_the_time_that_a_question_takes_is_no_skew(off: int, skew: int) -> None:
         (-62 * SECOND, "this machine's clock is 62s behind the database's: correct it, then try again"),
     ],
 )
-def test_a_clock_that_is_set_wrong_is_noticed_at_once_and_so_is_that_it_was_set_right(
-    off: int, said: str
-) -> None:
+def test_clock_jump_fails_check_at_once_and_correction_passes_at_once(off: int, said: str) -> None:
     machine = Machine()
     skew = ClockSkew(machine.database)
     for _ in range(2):
@@ -74,7 +72,7 @@ def test_a_clock_that_is_set_wrong_is_noticed_at_once_and_so_is_that_it_was_set_
     skew.check(machine.wall, machine.steady)
 
 
-def test_the_database_is_asked_seldom() -> None:
+def test_database_time_is_queried_only_once_per_interval() -> None:
     machine = Machine()
     skew = ClockSkew(machine.database)
     for _ in range(100):
@@ -98,7 +96,7 @@ def test_a_clock_that_drifts_is_noticed() -> None:
         skew.check(machine.wall, machine.steady)
 
 
-def test_the_clocks_of_one_machine_agree(store: Store) -> None:
+def test_database_on_the_same_machine_has_zero_skew(store: Store) -> None:
     assert store.clock_skew.measure_skew(wall_us) == 0
     store.clock_skew.check(wall_us, steady_us)
 
@@ -117,7 +115,7 @@ def test_a_machine_with_a_wrong_clock_reads_and_does_not_write(postgres_store: S
 
 
 @pytest.mark.parametrize("start", [0, 10**18])
-def test_a_simulated_cluster_has_a_time_of_its_own(store: Store, start: int) -> None:
+def test_cluster_with_virtual_clock_is_exempt_from_the_skew_check(store: Store, start: int) -> None:
     cluster = Cluster.open(store, "default", clock=VirtualClock(start))
     cluster.apply([node("n")])
     assert cluster.log.head().at == start

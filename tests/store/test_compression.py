@@ -20,14 +20,14 @@ def packed(content: bytes, *, window_log: int = 0) -> io.BytesIO:
 
 
 @pytest.mark.parametrize("name", ["x.jsonl", "x.jsonl.zst"])
-def test_what_is_written_is_read(tmp_path: Path, name: str) -> None:
+def test_plain_and_zstd_files_round_trip_through_open_archive(tmp_path: Path, name: str) -> None:
     with open_archive(tmp_path / name, "w") as file:
         file.write(b"a\nb\n")
     with open_archive(tmp_path / name, "r") as file:
         assert list(read_lines(file)) == [b"a\n", b"b\n"]
 
 
-def test_several_compressed_files_in_a_row_are_one() -> None:
+def test_concatenated_zstd_frames_decompress_as_one_stream() -> None:
     both = io.BytesIO(packed(b"a\n").getvalue() + packed(b"b\n").getvalue())
     assert open_decompressed(both).read() == b"a\nb\n"
 
@@ -46,20 +46,22 @@ def test_damaged_gzip_is_refused(damage: Callable[[bytes], bytes]) -> None:
 
 @pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("compress", [lambda content: packed(content).getvalue(), gzip.compress])
-def test_a_small_file_does_not_grow_without_end(compress: Callable[[bytes], bytes]) -> None:
+def test_decompression_bomb_is_rejected_unless_growth_limit_is_off(
+    compress: Callable[[bytes], bytes],
+) -> None:
     bomb = compress(bytes(100 << 20))
     with pytest.raises(BadArchive, match="is more than 1,000 times larger than the file"):
         open_decompressed(io.BytesIO(bomb)).read()
     assert len(open_decompressed(io.BytesIO(bomb), growth=None).read()) == 100 << 20
 
 
-def test_a_window_that_takes_much_memory_is_refused() -> None:
+def test_zstd_window_over_128_mib_is_rejected() -> None:
     assert open_decompressed(packed(b"a\n", window_log=27)).read() == b"a\n"
     with pytest.raises(BadArchive, match="its window is over 128 MiB"):
         open_decompressed(packed(b"a\n", window_log=28)).read()
 
 
-def test_a_line_has_a_limit() -> None:
+def test_read_lines_rejects_a_line_over_the_length_limit() -> None:
     assert list(read_lines(io.BytesIO(b"12\n123\n1234"), most=4)) == [b"12\n", b"123\n", b"1234"]
     lines = read_lines(io.BytesIO(b"12\n" + bytes((2 << 20) + 1)), most=2 << 20)
     assert next(lines) == b"12\n"
@@ -67,7 +69,7 @@ def test_a_line_has_a_limit() -> None:
         next(lines)
 
 
-def test_a_file_that_is_held_in_memory_has_a_limit() -> None:
+def test_read_whole_rejects_a_file_over_the_size_limit() -> None:
     assert read_whole_file(io.BytesIO(b"1234"), "x", most=4) == b"1234"
     with pytest.raises(TooLarge, match=r"^x is larger than 2 MiB, the limit for such a file$"):
         read_whole_file(io.BytesIO(bytes((2 << 20) + 1)), "x", most=2 << 20)

@@ -18,7 +18,7 @@ BATCHES = 20
 
 
 @pytest.mark.sampled(every=2)
-def test_processes(log: EventLog) -> None:
+def test_concurrent_processes_append_whole_batches_without_gaps(log: EventLog) -> None:
     location = log.store.url.render_as_string(hide_password=False)
     command = [str(HERE / "appending.py"), location, log.stream]
     processes = [
@@ -42,7 +42,7 @@ def test_processes(log: EventLog) -> None:
     assert len(list(log.history("Pod/default/shared"))) == 2 * BATCHES
 
 
-def test_threads_with_a_log_each(log: EventLog) -> None:
+def test_concurrent_threads_with_expected_position_lose_no_append(log: EventLog) -> None:
     """Only one of those who saw the same head gets in, the others see that they did not."""
 
     def work(name: str) -> int:

@@ -28,7 +28,7 @@ def test_a_manifest_is_read_in_any_encoding(encoding, mark):
 @each_encoding
 @each_mark
 @pytest.mark.parametrize("text", ["", "a", TEXT * 20_000], ids=["empty", "short", "long"])
-def test_a_stream_is_converted_like_the_whole(encoding, mark, text):
+def test_streaming_and_in_memory_utf8_conversion_give_the_same_bytes(encoding, mark, text):
     content = (mark + text).encode(encoding)
     assert as_utf8(content) == text.encode()
     for saved in (content, gzip.compress(content, 1)):
@@ -37,11 +37,11 @@ def test_a_stream_is_converted_like_the_whole(encoding, mark, text):
 
 
 @pytest.mark.parametrize("content", [b"a" + bytes(99), b"PK\x03\x04\x14\0\0\0", b"caf\xe9", bytes(8)])
-def test_other_bytes_stay_as_they_are(content):
+def test_binary_or_non_unicode_bytes_pass_through_unchanged(content):
     assert as_utf8(content) == as_utf8_stream(io.BytesIO(content)).read() == content
 
 
 @pytest.mark.parametrize("damage", [b"\x00\xd8a\x00", b"a"], ids=["half a pair", "cut"])
-def test_damage_is_refused_with_its_line(damage):
+def test_invalid_utf16_is_rejected_with_line_and_column(damage):
     with pytest.raises(BadRequest, match="f, line 2, column 4"):
         read_documents("a: b\nc: ".encode("utf-16") + damage, "f")

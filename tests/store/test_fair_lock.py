@@ -11,7 +11,7 @@ def _waiting(turns: FairLock, count: int) -> bool:
     return len(turns._queue) == count
 
 
-def test_turns_go_in_the_order_of_asking() -> None:
+def test_threads_acquire_the_lock_in_fifo_order() -> None:
     turns = FairLock()
     order: list[int] = []
 
@@ -32,7 +32,7 @@ def test_turns_go_in_the_order_of_asking() -> None:
     assert not turns.is_locked
 
 
-def test_who_comes_back_at_once_waits_behind_the_others() -> None:
+def test_thread_that_reacquires_at_once_queues_behind_waiting_threads() -> None:
     turns = FairLock()
     order: list[str] = []
 
@@ -51,7 +51,7 @@ def test_who_comes_back_at_once_waits_behind_the_others() -> None:
     assert order == ["other", "again"]
 
 
-def test_the_owner_may_take_it_again() -> None:
+def test_lock_is_reentrant_for_its_owner() -> None:
     turns = FairLock()
     done = threading.Event()
     with turns:
@@ -66,6 +66,6 @@ def test_the_owner_may_take_it_again() -> None:
     assert done.is_set()
 
 
-def test_only_the_owner_may_let_go() -> None:
+def test_release_by_a_non_owner_raises_runtime_error() -> None:
     with pytest.raises(RuntimeError, match="only the thread that has the lock"):
         FairLock().release()

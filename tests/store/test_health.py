@@ -9,15 +9,15 @@ from ganger.store.engine import Store
 from ganger.store.errors import StoreReadOnly, StoreUnavailable
 from ganger.store.health import HealthChecker, check_writable
 from ganger.store.log import EventLog
-from support.stores.growing import wait_for
+from support.stores.waiting import wait_for
 
 
-def test_a_store_that_can_be_written_is_left_as_it_is(store: Store) -> None:
+def test_check_writable_passes_without_appending_an_event(store: Store) -> None:
     check_writable(store)
     assert EventLog(store, "default").head().position == 0
 
 
-def test_a_server_that_only_reads_cannot_be_written(postgres_store: Store) -> None:
+def test_check_writable_raises_for_a_read_only_database(postgres_store: Store) -> None:
     url = postgres_store.url
     with psycopg.connect(url.set(drivername="postgresql").render_as_string(False), autocommit=True) as other:
         other.execute(f'ALTER DATABASE "{url.database}" SET default_transaction_read_only = on')
@@ -26,7 +26,7 @@ def test_a_server_that_only_reads_cannot_be_written(postgres_store: Store) -> No
         check_writable(postgres_store)
 
 
-def test_what_is_wrong_is_at_hand_also_while_the_store_does_not_answer() -> None:
+def test_health_reports_unavailable_without_blocking_while_check_hangs() -> None:
     now, answers = 0.0, SimpleQueue[Exception]()
 
     def check() -> None:

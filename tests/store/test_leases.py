@@ -22,7 +22,7 @@ from support.stores.drafts import draft
 from support.stores.leasing import current_lease
 
 
-def test_a_lease_is_held_until_it_is_given_back(log: EventLog) -> None:
+def test_lease_excludes_other_holders_until_released(log: EventLog) -> None:
     store, stream = log.store, log.stream
     assert current_lease(store, stream) is None
     one = acquire(store, stream, "one")
@@ -51,7 +51,7 @@ def test_an_abandoned_lease_is_taken_over_once(log: EventLog) -> None:
     log.append([draft()], at=1, epoch=new.epoch)
 
 
-def test_a_holder_that_takes_it_again_fences_off_itself(log: EventLog) -> None:
+def test_reacquiring_a_lease_invalidates_the_holders_earlier_epoch(log: EventLog) -> None:
     before = acquire(log.store, log.stream, "one")
     after = acquire(log.store, log.stream, "one")
     with pytest.raises(StaleEpoch):
@@ -63,7 +63,7 @@ def _standings(store: Store) -> dict[str, LeaseStatus]:
     return {each.stream: each for each in streams_with_pending_work(store)}
 
 
-def test_a_stream_is_settled_until_it_grows(store: Store) -> None:
+def test_stream_released_as_settled_becomes_unsettled_on_next_append(store: Store) -> None:
     for name in ("a", "b"):
         EventLog(store, name).append([draft()], at=1)
     assert _standings(store) == {name: LeaseStatus(name, 1, 0, None, None) for name in ("a", "b")}
@@ -94,7 +94,7 @@ def test_a_heartbeat_changes_each_time_and_ends_with_the_last_lease(store: Store
 
 
 @pytest.mark.sampled(every=2)
-def test_two_fight_for_one_stream(log: EventLog) -> None:
+def test_racing_lease_takeovers_never_commit_an_old_epoch_after_a_new_one(log: EventLog) -> None:
     """Both take every lease for abandoned, whenever they look: commits race takeovers."""
 
     def fight(holder: str) -> list[tuple[int, int]]:

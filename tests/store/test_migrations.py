@@ -32,7 +32,7 @@ def developer_config() -> Config:
     return Config(ROOT / "alembic.ini")
 
 
-def test_migrated_tables_are_the_tables(store: Store) -> None:
+def test_migrated_schema_matches_the_sqlalchemy_metadata(store: Store) -> None:
     with store.engine.connect() as connection:
         context = MigrationContext.configure(
             connection, opts={"compare_type": True, "version_table": VERSION_TABLE}
@@ -40,7 +40,7 @@ def test_migrated_tables_are_the_tables(store: Store) -> None:
         assert compare_metadata(context, metadata) == []
 
 
-def test_the_partial_indexes_are_partial(store: Store) -> None:
+def test_attempt_and_placement_indexes_have_a_where_clause_on_type(store: Store) -> None:
     attempts, placements = sorted(
         inspect(store.engine).get_indexes("events"), key=lambda each: str(each["name"])
     )
@@ -49,12 +49,14 @@ def test_the_partial_indexes_are_partial(store: Store) -> None:
         assert f"type = '{indexed}'" in str(condition)
 
 
-def test_there_is_one_newest_revision_and_the_program_knows_it() -> None:
+def test_alembic_has_a_single_head_equal_to_the_revision_constant() -> None:
     assert ScriptDirectory.from_config(developer_config()).get_heads() == [REVISION]
 
 
 @pytest.mark.parametrize("backend", ["sqlite", "postgres"])
-def test_up_and_down_and_up(backend: str, tmp_path: Path, request: pytest.FixtureRequest) -> None:
+def test_downgrade_to_base_and_upgrade_again_gives_a_working_store(
+    backend: str, tmp_path: Path, request: pytest.FixtureRequest
+) -> None:
     location = str(tmp_path / "x.db") if backend == "sqlite" else request.getfixturevalue("bare_postgres_url")
     upgrade_store(location)
     config = developer_config()
@@ -72,7 +74,7 @@ def test_up_and_down_and_up(backend: str, tmp_path: Path, request: pytest.Fixtur
 
 
 @pytest.mark.parametrize("how", ["-x", "environment"])
-def test_the_command_of_developers(
+def test_alembic_cli_upgrades_store_named_by_x_option_or_environment(
     tmp_path: Path, how: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     path = tmp_path / "x.db"
@@ -85,7 +87,7 @@ def test_the_command_of_developers(
     assert "CREATE TABLE events" in capsys.readouterr().out
 
 
-def test_a_new_file_is_opened_once_another_writer_has_left_it(tmp_path: Path, monkeypatch) -> None:
+def test_opening_new_sqlite_file_waits_for_another_writers_lock(tmp_path: Path, monkeypatch) -> None:
     path = str(tmp_path / "new.db")
     with closing(sqlite3.connect(path, isolation_level=None)) as other:
         other.execute("BEGIN IMMEDIATE")
@@ -96,7 +98,7 @@ def test_a_new_file_is_opened_once_another_writer_has_left_it(tmp_path: Path, mo
             assert EventLog(store, "default").head().position == 0
 
 
-def test_many_open_a_new_file_at_once(tmp_path: Path) -> None:
+def test_concurrent_processes_can_create_and_append_to_one_new_file(tmp_path: Path) -> None:
     path = str(tmp_path / "new.db")
 
     def open_and_append(number: int) -> int:
@@ -115,7 +117,7 @@ def test_many_open_a_new_file_at_once(tmp_path: Path) -> None:
     store.close()
 
 
-def test_two_upgrade_a_server_at_once(bare_postgres_url: str) -> None:
+def test_concurrent_upgrades_of_one_database_all_succeed(bare_postgres_url: str) -> None:
     with ThreadPoolExecutor(3) as pool:
         versions = list(pool.map(upgrade_store, [bare_postgres_url] * 3))
     assert {version.wanted for version in versions} == {REVISION}

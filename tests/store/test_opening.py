@@ -24,7 +24,7 @@ from support.stores.drafts import draft, drafts
 from support.stores.postgres import Postgres
 
 
-def test_a_missing_file_is_made_only_to_be_written(tmp_path: Path) -> None:
+def test_missing_sqlite_file_is_created_only_with_create_true(tmp_path: Path) -> None:
     path = tmp_path / "new.db"
     with pytest.raises(errors.StoreMissing, match=r"store .*new\.db does not exist: .*ganger apply"):
         open_store(str(path), create=False)
@@ -34,7 +34,7 @@ def test_a_missing_file_is_made_only_to_be_written(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("form", ["{path}", "sqlite:///{path}", "sqlite+pysqlite:///{path}"])
-def test_ways_to_name_a_file(tmp_path: Path, form: str) -> None:
+def test_path_and_sqlite_urls_open_the_same_file(tmp_path: Path, form: str) -> None:
     path = tmp_path / "a b%20ü.db"
     named = str(path) if form == "{path}" else quote(str(path))
     store = open_store(form.format(path=named), create=True)
@@ -54,12 +54,12 @@ def test_ways_to_name_a_file(tmp_path: Path, form: str) -> None:
         ("no/such/folder/x.db", r"folder no/such/folder does not exist"),
     ],
 )
-def test_no_place_for_a_store(location: str, message: str) -> None:
+def test_unsupported_or_invalid_store_location_is_rejected(location: str, message: str) -> None:
     with pytest.raises(errors.StoreError, match=message):
         open_store(location, create=True)
 
 
-def test_what_an_sqlite_store_is_set_to(sqlite_path: Path) -> None:
+def test_sqlite_store_uses_wal_full_sync_and_the_expected_pragmas(sqlite_path: Path) -> None:
     store = open_store(str(sqlite_path), create=False)
     with store.reading() as connection:
         settings = {
@@ -103,7 +103,7 @@ def newer_store(path: Path) -> None:
         pytest.param(Path.mkdir, errors.StoreUnavailable, "cannot be opened", id="folder"),
     ],
 )
-def test_what_is_no_store_is_left_alone(
+def test_foreign_or_newer_file_is_rejected_and_left_unmodified(
     tmp_path: Path, make: Callable[[Path], None], error: type[Exception], message: str, create: bool
 ) -> None:
     path = tmp_path / "x.db"
@@ -135,7 +135,7 @@ def test_a_store_without_tables_is_upgraded(sqlite_path: Path) -> None:
     store.close()
 
 
-def test_a_server_is_upgraded_on_command_only(bare_postgres_url: str) -> None:
+def test_database_server_schema_is_upgraded_only_by_explicit_upgrade(bare_postgres_url: str) -> None:
     with pytest.raises(errors.SchemaOutdated, match="run `ganger db upgrade`"):
         open_store(bare_postgres_url, create=True)
     assert schema_versions(bare_postgres_url) == (None, REVISION)
@@ -145,7 +145,7 @@ def test_a_server_is_upgraded_on_command_only(bare_postgres_url: str) -> None:
     open_store(bare_postgres_url, create=False).close()
 
 
-def test_versions_of_a_file(tmp_path: Path) -> None:
+def test_schema_versions_raises_for_missing_file_and_is_current_after_upgrade(tmp_path: Path) -> None:
     path = str(tmp_path / "x.db")
     with pytest.raises(errors.StoreMissing):
         schema_versions(path)
@@ -153,7 +153,7 @@ def test_versions_of_a_file(tmp_path: Path) -> None:
     assert schema_versions(path) == (REVISION, REVISION)
 
 
-def test_other_tables_on_a_server_are_left_alone(bare_postgres_url: str) -> None:
+def test_upgrade_tolerates_unrelated_tables_but_rejects_name_clashes(bare_postgres_url: str) -> None:
     with psycopg.connect(bare_postgres_url.replace("+psycopg", ""), autocommit=True) as connection:
         connection.execute("CREATE TABLE customers (id int)")
         upgrade_store(bare_postgres_url)
@@ -162,7 +162,7 @@ def test_other_tables_on_a_server_are_left_alone(bare_postgres_url: str) -> None
         upgrade_store(bare_postgres_url)
 
 
-def test_a_newer_server_is_refused(postgres_url: str) -> None:
+def test_database_with_newer_schema_is_rejected_by_open_and_upgrade(postgres_url: str) -> None:
     with psycopg.connect(postgres_url.replace("+psycopg", ""), autocommit=True) as connection:
         connection.execute("UPDATE ganger_schema SET version_num = '9999'")
     for attempt in (lambda: open_store(postgres_url, create=True), lambda: upgrade_store(postgres_url)):
@@ -170,19 +170,19 @@ def test_a_newer_server_is_refused(postgres_url: str) -> None:
             attempt()
 
 
-def test_a_server_that_is_not_there() -> None:
+def test_unreachable_database_raises_one_line_error_without_password() -> None:
     with pytest.raises(errors.StoreUnavailable, match="cannot be reached") as caught:
         open_store("postgresql://me:secret@127.0.0.1:1/db?connect_timeout=2", create=True)
     assert "secret" not in str(caught.value)
     assert "\n" not in str(caught.value)
 
 
-def test_a_database_that_is_not_there(postgres_url: str) -> None:
+def test_nonexistent_database_raises_store_unavailable(postgres_url: str) -> None:
     with pytest.raises(errors.StoreUnavailable, match="does not exist"):
         open_store(postgres_url.replace("/ganger_", "/nothing_"), create=True)
 
 
-def test_a_database_without_an_encoding_is_refused(postgres: Postgres) -> None:
+def test_database_with_sql_ascii_encoding_is_rejected(postgres: Postgres) -> None:
     postgres.execute("CREATE DATABASE bytes TEMPLATE template0 ENCODING 'SQL_ASCII' LOCALE 'C'")
     location = postgres.location("bytes")
     for attempt in (lambda: open_store(location, create=True), lambda: upgrade_store(location)):
@@ -195,7 +195,7 @@ def test_a_database_without_an_encoding_is_refused(postgres: Postgres) -> None:
     postgres.execute("DROP DATABASE bytes")
 
 
-def test_a_connection_without_an_encoding_is_refused(postgres_url: str) -> None:
+def test_sql_ascii_client_encoding_is_rejected(postgres_url: str) -> None:
     with pytest.raises(errors.StoreError, match="client_encoding is SQL_ASCII: set it to UTF8"):
         open_store(f"{postgres_url}&client_encoding=SQL_ASCII", create=False)
 
@@ -225,7 +225,7 @@ def test_a_network_file_system_gets_one_warning(
     assert all(f"{sqlite_path.parent} is on a network file system" in line for line in caplog.messages)
 
 
-def test_a_locked_file_says_so(sqlite_path: Path) -> None:
+def test_locked_sqlite_file_raises_store_locked_on_append_but_is_readable(sqlite_path: Path) -> None:
     store = open_store(f"sqlite:///{sqlite_path}?timeout=0.01", create=False)
     log = EventLog(store, "default")
     other = sqlite3.connect(sqlite_path, isolation_level=None)
@@ -239,7 +239,7 @@ def test_a_locked_file_says_so(sqlite_path: Path) -> None:
     store.close()
 
 
-def test_a_full_disk_says_so_and_appends_nothing(sqlite_store: Store) -> None:
+def test_full_disk_raises_store_full_and_appends_nothing(sqlite_store: Store) -> None:
     log = EventLog(sqlite_store, "default")
     log.append([draft()], at=1)
     with sqlite_store.reading() as connection:
@@ -265,7 +265,7 @@ def test_a_read_only_file_can_be_read(sqlite_path: Path) -> None:
     writer.close()
 
 
-def test_a_file_where_nothing_can_be_written_can_be_read(sqlite_path: Path) -> None:
+def test_immutable_sqlite_file_is_read_without_creating_side_files(sqlite_path: Path) -> None:
     writer = open_store(str(sqlite_path), create=False)
     EventLog(writer, "default").append([draft()], at=1)
     writer.close()
@@ -277,13 +277,13 @@ def test_a_file_where_nothing_can_be_written_can_be_read(sqlite_path: Path) -> N
         store.close()
 
 
-def test_a_file_that_cannot_be_opened_says_what_can_be_done(tmp_path: Path) -> None:
+def test_unopenable_file_error_suggests_copying_to_another_folder(tmp_path: Path) -> None:
     with pytest.raises(errors.StoreUnavailable, match="copy both files to another folder"):
         open_store(str(tmp_path), create=False)
 
 
 @pytest.mark.skipif(os.name != "posix" or os.geteuid() == 0, reason="root may write anywhere")
-def test_a_file_in_a_read_only_folder(sqlite_path: Path) -> None:
+def test_writing_to_a_store_in_a_read_only_folder_raises_ganger_error(sqlite_path: Path) -> None:
     def open_and_append() -> None:
         store = open_store(str(sqlite_path), create=True)
         EventLog(store, "default").append([draft()], at=1)
@@ -296,7 +296,7 @@ def test_a_file_in_a_read_only_folder(sqlite_path: Path) -> None:
         sqlite_path.parent.chmod(0o755)
 
 
-def test_a_read_only_server_says_so(postgres_url: str) -> None:
+def test_append_to_a_read_only_database_raises_store_read_only(postgres_url: str) -> None:
     store = open_store(f"{postgres_url}&options=-c%20default_transaction_read_only%3Don", create=False)
     log = EventLog(store, "default")
     assert log.head().position == 0

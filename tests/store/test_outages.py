@@ -16,10 +16,10 @@ from ganger.store.databases.postgres import AUTOCOMMIT_POOL_SIZE, POOL_SIZE
 from ganger.store.engine import Store, open_store
 from ganger.store.log import PAGE, EventLog
 from ganger.store.verify import verify_log
-from support.stores.cutting import Cuttable
+from support.stores.cuttable_proxy import CuttableProxy
 from support.stores.drafts import draft, drafts
-from support.stores.growing import Heard
 from support.stores.postgres import Postgres, pgbouncer
+from support.stores.waiting import Subscriber
 
 MANY = 300
 """Events that are copied, not sent with the statement."""
@@ -58,7 +58,7 @@ def end_connections(admin: psycopg.Connection) -> None:
 # Paused processes
 
 
-def test_a_paused_writer_is_passed_by_and_goes_on_with_what_came_meanwhile(
+def test_writer_stalled_in_transaction_is_overtaken_and_then_retries(
     open_with: Callable[..., Store],
 ) -> None:
     """It stands still while it holds the stream, as a stopped process does."""
@@ -94,7 +94,7 @@ def paused_copy(connection: psycopg.Connection, into: str = "events (stream_id, 
 
 def pass_paused_writer(paused: Store, serving: Store) -> int:
     """Append to `serving` while `paused` has the lock. Return the pid of the session that was ended."""
-    with Heard(serving, "default"), pytest.raises(errors.ConnectionLost), paused.writing() as connection:  # noqa: PT012
+    with Subscriber(serving, "default"), pytest.raises(errors.ConnectionLost), paused.writing() as connection:  # noqa: PT012
         (pid,) = connection.exec_driver_sql("SELECT pg_backend_pid()").one()
         paused.backend.lock_stream(connection, "default")
         with _driver(connection).cursor().copy("COPY snapshots FROM STDIN"):
@@ -125,7 +125,7 @@ def test_a_paused_writer_of_an_older_release_is_passed_by(postgres_store: Store,
     """Its sessions have no mark."""
     with (
         closing(psycopg.connect(postgres_url.replace("+psycopg", ""), application_name="ganger")) as older,
-        Heard(postgres_store, "default"),
+        Subscriber(postgres_store, "default"),
         pytest.raises(psycopg.OperationalError),
         paused_copy(older),
     ):
@@ -165,7 +165,7 @@ def test_a_slow_copy_of_another_program_or_store_finishes(
             copying.execute("CREATE TABLE other.events (LIKE events); COMMIT")
             for connection in (copying, waiting):
                 connection.execute("SET search_path = other")
-        with Heard(postgres_store, "default"), paused_copy(copying), pytest.raises(LockNotAvailable):
+        with Subscriber(postgres_store, "default"), paused_copy(copying), pytest.raises(LockNotAvailable):
             waiting.execute("SET lock_timeout = 400; DELETE FROM streams")
         copying.commit()
 
@@ -176,7 +176,11 @@ def test_a_program_that_inherits_the_name_from_a_pooler_is_not_ended(
 ) -> None:
     with pgbouncer(postgres_url, sessions=1) as location, closing(psycopg.connect(location)) as other:
         open_store(location, create=False).close()
-        with Heard(postgres_store, "default"), paused_copy(other, "streams"), pytest.raises(LockNotAvailable):
+        with (
+            Subscriber(postgres_store, "default"),
+            paused_copy(other, "streams"),
+            pytest.raises(LockNotAvailable),
+        ):
             admin.execute("SET lock_timeout = 400; DELETE FROM streams")
         other.commit()
 
@@ -202,13 +206,13 @@ def test_a_slow_reader_keeps_no_transaction_open(postgres_store: Store, admin: p
 
 
 @pytest.mark.parametrize("events", [1, MANY])
-def test_wherever_the_connection_is_cut_an_append_is_there_once(
+def test_append_is_stored_exactly_once_wherever_the_connection_is_cut(
     postgres_url: str, open_with: Callable[..., Store], events: int
 ) -> None:
     """Before it is sent, in the middle, and after it was committed but before that was heard."""
     host = make_url(postgres_url).query["host"]
     assert isinstance(host, str)
-    with Cuttable(host) as way:
+    with CuttableProxy(host) as way:
         log = EventLog(open_with(host=way.folder), "default")
         for pieces in count():
             for _ in range(2):  # so that there are connections, and none is cut while it is made
@@ -224,13 +228,13 @@ def test_wherever_the_connection_is_cut_an_append_is_there_once(
 
 
 @pytest.mark.parametrize("pieces", [0, 1])
-def test_an_append_of_which_nothing_is_known_says_so(
+def test_append_with_unknown_outcome_raises_connection_lost(
     postgres_url: str, open_with: Callable[..., Store], pieces: int
 ) -> None:
     """The request or its answer is lost, and then the server is away."""
     host = make_url(postgres_url).query["host"]
     assert isinstance(host, str)
-    with Cuttable(host) as way:
+    with CuttableProxy(host) as way:
         log = EventLog(open_with(host=way.folder), "default")
         for _ in range(2):
             log.append([draft()], at=1)
@@ -244,7 +248,9 @@ def test_an_append_of_which_nothing_is_known_says_so(
     assert EventLog(open_with(), "default").head().position == 2 + pieces
 
 
-def test_after_an_outage_the_next_call_works(postgres_store: Store, admin: psycopg.Connection) -> None:
+def test_next_call_reconnects_after_connections_were_terminated(
+    postgres_store: Store, admin: psycopg.Connection
+) -> None:
     log = EventLog(postgres_store, "default")
     for position in range(1, 6):
         assert log.append([draft()], at=1).last == position
@@ -257,7 +263,7 @@ def test_after_an_outage_the_next_call_works(postgres_store: Store, admin: psyco
 # Troubles and what is said of them
 
 
-def test_a_server_that_takes_no_connections(
+def test_store_is_unavailable_only_while_database_refuses_connections(
     postgres_store: Store, postgres: Postgres, admin: psycopg.Connection
 ) -> None:
     log = EventLog(postgres_store, "default")
@@ -272,7 +278,9 @@ def test_a_server_that_takes_no_connections(
     assert log.append([draft()], at=1).last == 2
 
 
-def test_a_stream_that_is_locked(open_with: Callable[..., Store]) -> None:
+def test_append_to_a_locked_stream_raises_store_locked_until_unlocked(
+    open_with: Callable[..., Store],
+) -> None:
     log = EventLog(open_with(lock_timeout="50"), "default")
     other = open_with()
     with other.writing() as connection:
@@ -305,7 +313,7 @@ def test_a_stream_that_is_locked(open_with: Callable[..., Store]) -> None:
         pytest.param("XX001", errors.StoreDamaged, "restore it", id="data corrupted"),
     ],
 )
-def test_what_a_server_reports_comes_with_what_to_do(
+def test_each_sqlstate_maps_to_a_store_error_with_advice(
     postgres_store: Store, state: str, kind: type[errors.StoreError], advice: str
 ) -> None:
     with pytest.raises(kind, match=advice) as caught, postgres_store.writing() as connection:
@@ -314,7 +322,7 @@ def test_what_a_server_reports_comes_with_what_to_do(
     assert "\n" not in str(caught.value)
 
 
-def test_an_error_while_rows_are_copied_is_told_like_any_other(postgres_store: Store) -> None:
+def test_driver_error_during_copy_is_wrapped_in_store_error(postgres_store: Store) -> None:
     """There the driver is used directly."""
     with (
         pytest.raises(errors.StoreError, match="reported an error"),
@@ -327,7 +335,9 @@ def test_an_error_while_rows_are_copied_is_told_like_any_other(postgres_store: S
 # How many connections
 
 
-def test_a_server_has_few_connections(postgres_store: Store, admin: psycopg.Connection) -> None:
+def test_connection_count_stays_within_pool_size_with_many_streams(
+    postgres_store: Store, admin: psycopg.Connection
+) -> None:
     """However many streams are in use at a time."""
     logs = [EventLog(postgres_store, f"stream-{number}") for number in range(40)]
 
@@ -336,7 +346,7 @@ def test_a_server_has_few_connections(postgres_store: Store, admin: psycopg.Conn
             log.append([draft()], at=1)
             assert len(list(log.read())) == log.head().position
 
-    with Heard(postgres_store, "stream-0") as heard:
+    with Subscriber(postgres_store, "stream-0") as heard:
         threads = [threading.Thread(target=use, args=[log]) for log in logs]
         for thread in threads:
             thread.start()
@@ -350,7 +360,7 @@ def test_a_server_has_few_connections(postgres_store: Store, admin: psycopg.Conn
     assert [log.head().position for log in logs] == [5] * 40
 
 
-def test_who_waits_too_long_for_a_connection_is_told(
+def test_exhausted_connection_pool_times_out_with_store_unavailable(
     open_with: Callable[..., Store], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("ganger.store.databases.postgres.POOL_TIMEOUT_S", 0.01)

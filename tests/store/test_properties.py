@@ -1,4 +1,4 @@
-"""What holds of any log."""
+"""Properties of every event log."""
 
 import shutil
 from collections.abc import Callable, Sequence
@@ -21,29 +21,28 @@ from support.stores.drafts import SUBJECTS, TYPES, any_drafts, draft, drafts
 NewLog = Callable[[], EventLog]
 
 
-def cut(items: Sequence[Draft], at: set[int]) -> list[Sequence[Draft]]:
-    """`items` in pieces, cut at some places."""
+def split_at(items: Sequence[Draft], at: set[int]) -> list[Sequence[Draft]]:
     edges = [0, *sorted(at), len(items)]
     return [items[start:end] for start, end in pairwise(edges)]
 
 
 @pytest.mark.sampled(every=2)
 @given(any_drafts(max_size=12), st.data())
-def test_batches_split_differently_say_the_same(
+def test_log_has_same_events_however_appends_are_batched(
     new_log: NewLog, items: list[Draft], data: st.DataObject
 ) -> None:
-    """Only `batch` and `index` tell how a log was appended, and one transaction or many tells nothing."""
+    """Only `batch` and `index` differ. The number of transactions makes no difference."""
     places = st.sets(st.integers(0, len(items)))
     whole, one_by_one, together = new_log(), new_log(), new_log()
     whole.append(items, at=5)
-    pieces = cut(items, data.draw(places))
+    pieces = split_at(items, data.draw(places))
     for piece in pieces:
         one_by_one.append(piece, at=5)
-    for group in cut(pieces, {edge for edge in data.draw(places) if edge <= len(pieces)}):  # type: ignore[arg-type]
+    for group in split_at(pieces, {edge for edge in data.draw(places) if edge <= len(pieces)}):  # type: ignore[arg-type]
         together.append_all([EventBatch(drafts=piece, at=5) for piece in group])  # type: ignore[arg-type]
 
     assert list(one_by_one.read()) == list(together.read())
-    assert [told(log) for log in (one_by_one, together)] == [told(whole)] * 2
+    assert [unbatched_envelopes(log) for log in (one_by_one, together)] == [unbatched_envelopes(whole)] * 2
     assert [draft_of(line) for _, line in lines(whole)] == items
     for log in (whole, one_by_one, together):
         assert verify_log(log, deep=True) == log.head()
@@ -54,13 +53,12 @@ def lines(log: EventLog) -> list[tuple[int, bytes]]:
     return [(event.position, event.line) for event in log.read()]
 
 
-def told(log: EventLog) -> list[object]:
-    """The envelopes without what tells the batches apart."""
+def unbatched_envelopes(log: EventLog) -> list[object]:
+    """Return the envelopes with `batch` and `index` set to 0."""
     return [msgspec.structs.replace(decode_line(line), batch=0, index=0) for _, line in lines(log)]
 
 
 def draft_of(line: bytes) -> Draft:
-    """What the author of the event knew."""
     envelope = decode_line(line)
     return Draft(
         type=envelope.kind,
@@ -74,7 +72,7 @@ def draft_of(line: bytes) -> Draft:
 
 @pytest.mark.sampled(every=2)
 @given(st.lists(any_drafts(max_size=6), max_size=5), st.data())
-def test_history_and_type_are_filters_of_the_log(
+def test_history_and_of_type_equal_a_filtered_read_of_the_log(
     new_log: NewLog, batches: list[list[Draft]], data: st.DataObject
 ) -> None:
     log = new_log()
@@ -95,7 +93,9 @@ def test_history_and_type_are_filters_of_the_log(
 
 
 @given(st.lists(st.tuples(st.integers(0, 9), any_drafts(max_size=3)), max_size=8), st.integers(0, 10))
-def test_the_position_at_a_time(new_log: NewLog, batches: list[tuple[int, list[Draft]]], at: int) -> None:
+def test_position_at_counts_the_events_up_to_that_time(
+    new_log: NewLog, batches: list[tuple[int, list[Draft]]], at: int
+) -> None:
     log = new_log()
     for time, batch in batches:
         log.append(batch, at=time)
@@ -115,7 +115,7 @@ def closed_store(sqlite_template: Path, tmp_path_factory: pytest.TempPathFactory
 
 
 @given(st.data())
-def test_a_flipped_bit_in_the_file_is_found_or_harmless(closed_store: Path, data: st.DataObject) -> None:
+def test_flipped_bit_in_sqlite_file_is_detected_or_harmless(closed_store: Path, data: st.DataObject) -> None:
     """Wherever it is: in a page's header, a record's type, an index or free space. Never a traceback."""
     good = closed_store.read_bytes()
     bit = data.draw(st.integers(0, 8 * len(good) - 1))
@@ -133,7 +133,7 @@ def test_a_flipped_bit_in_the_file_is_found_or_harmless(closed_store: Path, data
         return
     try:
         verify_log(EventLog(store, "default"), deep=True)
-        assert everything(store) == everything(undamaged)
+        assert read_everything(store) == read_everything(undamaged)
     except GangerError:
         pass
     finally:
@@ -141,13 +141,12 @@ def test_a_flipped_bit_in_the_file_is_found_or_harmless(closed_store: Path, data
         undamaged.close()
 
 
-def everything(store: Store) -> list[object]:
-    """What a reader can learn about the log."""
+def read_everything(store: Store) -> list[object]:
     log = EventLog(store, "default")
     return [log.head(), list(log.read()), list(log.history("Pod/default/a")), log.get(50), log.position_at(5)]
 
 
-def test_a_schema_that_is_not_utf8_is_called_damaged(closed_store: Path, tmp_path: Path) -> None:
+def test_open_store_reports_non_utf8_schema_as_damaged(closed_store: Path, tmp_path: Path) -> None:
     path = tmp_path / "damaged.db"
     path.write_bytes(closed_store.read_bytes().replace(b"CREATE TABLE events", b"CREATE \xd4ABLE events"))
     with pytest.raises(GangerError, match="is damaged: it contains text that is not UTF-8"):

@@ -37,7 +37,7 @@ def start_at(log: EventLog, position: int) -> Start:
 
 
 def prune(log: EventLog, position: int, carried: Sequence[int] = (), *, swept: bool = True) -> None:
-    """Prune as another process does: `log` is not told."""
+    """Prune as another process does: `log` is not notified."""
     other = EventLog(log.store, log.stream)
     move_log_start(other, start_at(other, position), carried, expected=other.begins_after())
     if swept:
@@ -52,7 +52,9 @@ def rows_in(log: EventLog, table: Table) -> int:
 
 @pytest.mark.sampled(every=2)
 @given(st.data())
-def test_appends_and_prunes_in_any_order_leave_what_is_needed(new_log: NewLog, data: st.DataObject) -> None:
+def test_appends_and_prunes_leave_exactly_the_carried_and_newer_events(
+    new_log: NewLog, data: st.DataObject
+) -> None:
     log = new_log()
     kept: list[StoredEvent] = []
     for at in range(data.draw(st.integers(1, 3))):
@@ -74,14 +76,14 @@ def test_appends_and_prunes_in_any_order_leave_what_is_needed(new_log: NewLog, d
     assert rows_in(log, tables.objects) == sum(map(bool, about.values()))
 
 
-def test_a_writer_names_a_pruned_object_again(log: EventLog) -> None:
+def test_event_about_a_pruned_object_appears_in_its_history(log: EventLog) -> None:
     log.append([draft("a"), draft("b")], at=1)
     prune(log, 1)
     log.append([draft("a")], at=2)
     assert [each.position for each in log.history("Pod/default/a")] == [3]
 
 
-def test_a_prune_that_dies_before_any_commit_is_finished_by_the_next(store: Store) -> None:
+def test_prune_interrupted_at_any_commit_leaves_a_valid_log(store: Store) -> None:
     def commit(_connection: object) -> None:
         nonlocal left
         left -= 1
@@ -108,7 +110,7 @@ def test_a_prune_that_dies_before_any_commit_is_finished_by_the_next(store: Stor
     assert 3 <= commits < 99
 
 
-def test_no_table_grows_and_neither_does_the_file(sqlite_store: Store) -> None:
+def test_daily_pruning_stops_growth_of_tables_and_sqlite_file(sqlite_store: Store) -> None:
     log = EventLog(sqlite_store, "default")
     rows, pages = [], []
     for day in range(10, 22):
@@ -123,7 +125,7 @@ def test_no_table_grows_and_neither_does_the_file(sqlite_store: Store) -> None:
     assert pages[-1] <= pages[3] + 2
 
 
-def test_old_snapshots_are_thinned_out(log: EventLog, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_sweep_thins_out_old_snapshots(log: EventLog, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pruning, "RECENT_EVENTS", 3)
     monkeypatch.setattr(pruning, "OLD_SPACING", 5)
     log.append(drafts(16), at=1)
@@ -136,7 +138,7 @@ def test_old_snapshots_are_thinned_out(log: EventLog, monkeypatch: pytest.Monkey
     assert saved.positions() == [16, 15, 14, 10, 5, 3]
 
 
-def test_a_reader_that_is_overtaken_learns_where_the_log_begins(log: EventLog) -> None:
+def test_reader_overtaken_by_prune_raises_expired_with_new_start(log: EventLog) -> None:
     log.append(drafts(PAGE + 3), at=1)
     reader = log.read()
     next(reader)
@@ -145,14 +147,14 @@ def test_a_reader_that_is_overtaken_learns_where_the_log_begins(log: EventLog) -
         list(reader)
 
 
-def test_a_decision_is_not_checked_against_a_part_of_the_events(log: EventLog) -> None:
+def test_guarded_append_from_a_pruned_position_raises_commit_conflict(log: EventLog) -> None:
     log.append(drafts(3), at=1)
     prune(log, 2)
     with pytest.raises(CommitConflict):
         log.append([draft()], at=2, guard=lambda _tail: True, snapshot_position=1)
 
 
-def test_of_two_prunes_at_once_the_slower_changes_nothing(log: EventLog) -> None:
+def test_slower_of_two_concurrent_prunes_fails_and_changes_nothing(log: EventLog) -> None:
     log.append(drafts(4), at=1)
     slower = start_at(log, 3)
     prune(log, 2, swept=False)
@@ -162,7 +164,7 @@ def test_of_two_prunes_at_once_the_slower_changes_nothing(log: EventLog) -> None
 
 
 @pytest.mark.parametrize("change", [{"line": b"{}"}, {"hash": bytes(32)}, {"at_us": 7}, None])
-def test_a_damaged_carried_event_is_found_and_not_backed_up(
+def test_damaged_event_retained_by_prune_fails_verify_and_backup(
     store: Store, change: dict[str, object] | None
 ) -> None:
     log = EventLog(store, "default")
@@ -179,7 +181,7 @@ def test_a_damaged_carried_event_is_found_and_not_backed_up(
 
 
 @pytest.mark.sampled(every=2)
-def test_a_prune_takes_nothing_from_a_backup_that_has_begun(store: Store, tmp_path: Path) -> None:
+def test_backup_stays_complete_when_log_is_pruned_meanwhile(store: Store, tmp_path: Path) -> None:
     log = EventLog(store, "default")
     log.append(drafts(5), at=1, idempotency_key="key")
     prune(log, 2, [1])
@@ -197,7 +199,7 @@ def test_a_prune_takes_nothing_from_a_backup_that_has_begun(store: Store, tmp_pa
 
 
 @pytest.mark.parametrize("swept", [True, False])
-def test_a_pruned_log_survives_a_downgrade(store: Store, swept: bool) -> None:
+def test_pruned_log_survives_schema_downgrade_and_upgrade(store: Store, swept: bool) -> None:
     log = EventLog(store, "default")
     log.append([*drafts(4), *drafts(1)], at=1)
     prune(log, 4, [1, 3], swept=swept)

@@ -33,12 +33,14 @@ NewLog = Callable[[], EventLog]
         pytest.param(9, None, [], id="after beyond the head"),
     ],
 )
-def test_read(log: EventLog, after: int, until: int | None, expected: list[int]) -> None:
+def test_read_returns_the_events_between_after_and_until(
+    log: EventLog, after: int, until: int | None, expected: list[int]
+) -> None:
     log.append(drafts(5), at=1)
     assert [event.position for event in log.read(after, until)] == expected
 
 
-def test_a_stream_that_is_not_there_is_empty(log: EventLog) -> None:
+def test_missing_stream_reads_as_empty(log: EventLog) -> None:
     assert log.head() == EMPTY_HEAD == (0, GENESIS, 0)
     assert (
         list(log.read()) == list(log.history("Pod/default/a")) == list(log.events_of_type("PodAdded")) == []
@@ -47,8 +49,7 @@ def test_a_stream_that_is_not_there_is_empty(log: EventLog) -> None:
     assert log.position_at(10**18) == 0
 
 
-def test_many_pages_are_one_state_of_the_log(log: EventLog) -> None:
-    """What is appended while a reader reads is not part of what it reads."""
+def test_paged_read_excludes_events_appended_meanwhile(log: EventLog) -> None:
     log.append(drafts(2 * PAGE + 5), at=1)
     reader = log.read()
     positions = [next(reader).position]
@@ -66,7 +67,7 @@ def test_many_pages_are_one_state_of_the_log(log: EventLog) -> None:
         pytest.param(PAGE + 3, id="on the second page"),
     ],
 )
-def test_a_missing_event_is_not_passed_over(log: EventLog, gone: int) -> None:
+def test_read_raises_corrupt_log_at_a_missing_event(log: EventLog, gone: int) -> None:
     log.append(drafts(PAGE + 5 if gone > 5 else 5), at=1)
     stream_id = _stream_id(log)
     with log.store.writing() as connection:
@@ -82,7 +83,7 @@ def test_a_missing_event_is_not_passed_over(log: EventLog, gone: int) -> None:
     assert read == list(range(1, gone))
 
 
-def test_positions_are_given_in_the_order_of_the_log(log: EventLog) -> None:
+def test_read_positions_returns_existing_events_in_log_order(log: EventLog) -> None:
     log.append(drafts(5), at=1)
     assert [event.position for event in log.read_positions([5, 2, 9, 2])] == [2, 5]
     assert log.read_positions([]) == []
@@ -103,7 +104,9 @@ def test_positions_are_given_in_the_order_of_the_log(log: EventLog) -> None:
     ],
 )
 @pytest.mark.parametrize("by", ["subject", "type"])
-def test_history_and_type(log: EventLog, by: str, options: dict[str, int], expected: list[int]) -> None:
+def test_history_and_of_type_apply_range_limit_and_order(
+    log: EventLog, by: str, options: dict[str, int], expected: list[int]
+) -> None:
     for number in range(1, 11):
         log.append([draft("odd", kind="Odd") if number % 2 else draft("even", kind="Even")], at=number)
     found = (
@@ -112,7 +115,7 @@ def test_history_and_type(log: EventLog, by: str, options: dict[str, int], expec
     assert [event.position for event in found] == expected
 
 
-def test_no_position_is_too_large_to_be_asked_for(log: EventLog) -> None:
+def test_reads_accept_positions_beyond_64_bits(log: EventLog) -> None:
     log.append([draft("a")], at=1)
     far = 2**70
     assert log.get(far) is None
@@ -122,7 +125,7 @@ def test_no_position_is_too_large_to_be_asked_for(log: EventLog) -> None:
     assert [event.position for event in log.history("Pod/default/a", until=far)] == [1]
 
 
-def test_a_long_history_comes_in_pages(log: EventLog) -> None:
+def test_history_longer_than_a_page_is_complete_and_ordered(log: EventLog) -> None:
     count = 2 * HISTORY_PAGE + 3
     log.append([draft("a") for _ in range(count)], at=1)
     everything = list(range(1, count + 1))
@@ -168,7 +171,7 @@ def test_many_histories_are_read_in_few_queries(log: EventLog, monkeypatch: pyte
         pytest.param(lambda log: log.read(3), "events", id="read"),
     ],
 )
-def test_an_index_serves_it(
+def test_log_queries_use_an_index_without_scan_or_sort(
     sqlite_store: Store, look: Callable[[EventLog], object], index: str, warm: bool
 ) -> None:
     log = EventLog(sqlite_store, "default")
@@ -201,13 +204,13 @@ def test_an_index_serves_it(
     ("at", "expected"),
     [(0, 0), (4, 0), (5, 2), (6, 2), (7, 3), (8, 3), (9, 6), (10**18, 6)],
 )
-def test_position_at(log: EventLog, at: int, expected: int) -> None:
+def test_position_at_returns_last_event_at_or_before_the_time(log: EventLog, at: int, expected: int) -> None:
     for time, count in ((5, 2), (7, 1), (9, 3)):
         log.append(drafts(count), at=time)
     assert log.position_at(at) == expected
 
 
-def test_streams_are_named_once_they_have_events(store: Store) -> None:
+def test_stream_names_lists_only_nonempty_streams_sorted(store: Store) -> None:
     assert stream_names(store) == []
     for name in ("b", "é", "B", "a"):
         EventLog(store, name).append([draft()], at=1)

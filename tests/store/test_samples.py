@@ -16,7 +16,7 @@ KEPT = [Sample(2, 5, 19, b"two"), Sample(4, 25, 29, b"four"), Sample(7, 40, 90, 
 
 @pytest.fixture
 def kept(log: EventLog) -> Samples:
-    """Those of a log with ten events."""
+    """The samples of a log with ten events."""
     log.append(drafts(10), at=1)
     found = Samples(log.store, log.stream, format=1)
     found.save(KEPT)
@@ -33,13 +33,13 @@ def kept(log: EventLog) -> Samples:
         pytest.param(1, 10, 90, [], id="the time of the next event does not"),
     ],
 )
-def test_those_about_round_times(
+def test_load_filters_samples_by_position_and_time_step(
     kept: Samples, first: int, last: int, every: int, positions: list[int]
 ) -> None:
     assert kept.load(first, last, every=every) == [each for each in KEPT if each.position in positions]
 
 
-def test_the_newest_at_a_position_counts(kept: Samples) -> None:
+def test_save_replaces_sample_at_same_position_and_skips_unknown_ones(kept: Samples) -> None:
     kept.save([Sample(4, 25, 29, b"again"), Sample(99, 1, 2, b"no such event")])
 
     assert [each.body for each in kept.load(1, 100, every=1)] == [b"two", b"again", b"seven"]
@@ -56,7 +56,9 @@ def test_the_newest_at_a_position_counts(kept: Samples) -> None:
         pytest.param({"format": 2}, id="another format"),
     ],
 )
-def test_a_bad_one_is_left_out(kept: Samples, log: EventLog, values: dict[str, Any]) -> None:
+def test_load_skips_damaged_or_mismatched_sample(
+    kept: Samples, log: EventLog, values: dict[str, Any]
+) -> None:
     with log.store.writing() as connection:
         stream_id = select(streams.c.id).where(streams.c.name == log.stream).scalar_subquery()
         where = (samples.c.stream_id == stream_id) & (samples.c.position == 4)
@@ -65,7 +67,7 @@ def test_a_bad_one_is_left_out(kept: Samples, log: EventLog, values: dict[str, A
     assert kept.load(1, 100, every=1) == [KEPT[0], KEPT[2]]
 
 
-def test_an_empty_stream_has_none(log: EventLog) -> None:
+def test_empty_stream_stores_no_samples(log: EventLog) -> None:
     found = Samples(log.store, log.stream, format=1)
     found.save([])
     found.save(KEPT)

@@ -1,4 +1,4 @@
-"""Snapshots are a cache: whatever is wrong with one, it is passed over, told, and made again."""
+"""Snapshots are a cache: a bad one is skipped, reported, and can be saved again."""
 
 from collections.abc import Callable
 from typing import Any
@@ -18,7 +18,7 @@ NewLog = Callable[[], EventLog]
 
 
 def save(kept: Snapshots, log: EventLog, *positions: int) -> None:
-    """Snapshots whose bodies say where they are."""
+    """Save snapshots whose bodies contain their positions."""
     for position in positions:
         event = log.get(position)
         assert event is not None
@@ -43,7 +43,7 @@ def kept(log: EventLog) -> Snapshots:
 @pytest.mark.parametrize(
     ("at_or_before", "expected"), [(None, 9), (100, 9), (9, 9), (8, 5), (5, 5), (4, 2), (1, None)]
 )
-def test_the_newest_not_after(
+def test_load_returns_newest_snapshot_at_or_before_position(
     kept: Snapshots, log: EventLog, at_or_before: int | None, expected: int | None
 ) -> None:
     save(kept, log, 5, 2, 9)
@@ -57,7 +57,7 @@ def test_the_newest_not_after(
         assert loaded.snapshot == Snapshot(expected, event.hash, b"state at %d" % expected)
 
 
-def test_none_of_an_empty_stream(new_log: NewLog) -> None:
+def test_empty_stream_has_no_snapshot_and_rejects_save(new_log: NewLog) -> None:
     log = new_log()
     kept = Snapshots(log.store, log.stream, format=1)
     assert (kept.load().snapshot, kept.positions()) == (None, [])
@@ -75,7 +75,7 @@ def test_none_of_an_empty_stream(new_log: NewLog) -> None:
         pytest.param({"position": 99}, "it belongs to another log", id="beyond the head"),
     ],
 )
-def test_a_bad_one_is_passed_over_told_and_deleted(
+def test_bad_snapshot_is_skipped_reported_and_deleted(
     kept: Snapshots, log: EventLog, values: dict[str, Any], reason: str
 ) -> None:
     save(kept, log, 3, 7)
@@ -91,7 +91,7 @@ def test_a_bad_one_is_passed_over_told_and_deleted(
     assert kept.load().snapshot == Snapshot(7, log.read_positions([7])[0].hash, b"state at 7")
 
 
-def test_all_bad_is_none(kept: Snapshots, log: EventLog) -> None:
+def test_load_returns_no_snapshot_when_all_are_damaged(kept: Snapshots, log: EventLog) -> None:
     save(kept, log, 3, 7)
     for position in (3, 7):
         damage(log, position, body=b"?")
@@ -100,7 +100,7 @@ def test_all_bad_is_none(kept: Snapshots, log: EventLog) -> None:
     assert len(loaded.notes) == 2
 
 
-def test_a_log_that_changed_under_it(kept: Snapshots, log: EventLog) -> None:
+def test_snapshot_is_ignored_when_its_event_hash_changed(kept: Snapshots, log: EventLog) -> None:
     save(kept, log, 7)
     with log.store.writing() as connection:
         stream_id = select(streams.c.id).where(streams.c.name == log.stream).scalar_subquery()
@@ -109,7 +109,7 @@ def test_a_log_that_changed_under_it(kept: Snapshots, log: EventLog) -> None:
     assert kept.load().snapshot is None
 
 
-def test_saved_again_it_is_replaced(kept: Snapshots, log: EventLog) -> None:
+def test_save_replaces_snapshot_at_same_position(kept: Snapshots, log: EventLog) -> None:
     save(kept, log, 7)
     kept.save(7, log.read_positions([7])[0].hash, b"better")
     loaded = kept.load()
@@ -117,7 +117,7 @@ def test_saved_again_it_is_replaced(kept: Snapshots, log: EventLog) -> None:
     assert loaded.snapshot.body == b"better"
 
 
-def test_a_bad_one_in_a_store_that_cannot_be_written(sqlite_store: Any) -> None:
+def test_damaged_snapshot_in_read_only_store_is_skipped_but_not_deleted(sqlite_store: Any) -> None:
     log = EventLog(sqlite_store, "default")
     log.append(drafts(10), at=1)
     save(Snapshots(sqlite_store, "default", format=1), log, 3, 7)
@@ -131,7 +131,7 @@ def test_a_bad_one_in_a_store_that_cannot_be_written(sqlite_store: Any) -> None:
     assert loaded.notes[1].startswith("ignored snapshots were not deleted: ")
 
 
-def test_all_of_another_format_are_one_note(kept: Snapshots, log: EventLog) -> None:
+def test_snapshots_of_another_format_are_dropped_with_one_note(kept: Snapshots, log: EventLog) -> None:
     save(kept, log, 3, 5, 7)
     for position in (5, 7):
         damage(log, position, format=2)
@@ -142,8 +142,7 @@ def test_all_of_another_format_are_one_note(kept: Snapshots, log: EventLog) -> N
     assert kept.positions() == [3]
 
 
-def test_which_are_kept(log: EventLog) -> None:
-    """The newest two, and the newest of every ten positions."""
+def test_save_retains_newest_snapshots_and_one_per_spacing_interval(log: EventLog) -> None:
     log.append(drafts(45), at=1)
     kept = Snapshots(log.store, log.stream, format=1, newest=2, spacing=10)
     save(kept, log, *range(1, 46))

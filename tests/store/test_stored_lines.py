@@ -35,13 +35,15 @@ def stored_lines(store: Store) -> list[bytes]:
         return list(connection.scalars(select(events.c.line).order_by(events.c.position)))
 
 
-def test_the_dictionary_never_changes() -> None:
+def test_compression_dictionary_never_changes() -> None:
     digest = hashlib.sha256(DICTIONARY.read_bytes()).hexdigest()
     assert digest == "079b22d911b07184e5d2e01296ffeece82370448629f96e9b22c6f20e7b60d0d"
 
 
 @given(st.lists(any_draft() | any_draft().map(as_observed), min_size=1, max_size=6))
-def test_any_mix_of_lines_is_read_as_written(new_log: Callable[[], EventLog], batch: list[Draft]) -> None:
+def test_mix_of_compressed_and_plain_lines_is_read_as_written(
+    new_log: Callable[[], EventLog], batch: list[Draft]
+) -> None:
     log = new_log()
     log.append(batch, at=1)
     lines = [encode_line(each, position=position, batch=1, at=1) for position, each in enumerate(batch, 1)]
@@ -50,7 +52,7 @@ def test_any_mix_of_lines_is_read_as_written(new_log: Callable[[], EventLog], ba
 
 
 @pytest.mark.parametrize("count", [3, 1001])
-def test_a_downgrade_leaves_plain_lines_and_they_stay_readable(store: Store, count: int) -> None:
+def test_schema_downgrade_decompresses_lines_and_log_stays_valid(store: Store, count: int) -> None:
     log = observed_log(store, count)
     plain = [each.line for each in log.read()]
     assert sum(map(len, stored_lines(store))) < sum(map(len, plain)) * 0.6
@@ -72,6 +74,6 @@ def test_damage_anywhere_in_a_compressed_line_is_found_at_its_position(sqlite_st
         assert found.value.position == 2
 
 
-def test_a_wrong_size_is_not_allocated() -> None:
+def test_compressed_line_that_declares_a_huge_size_raises_corrupt_log() -> None:
     with pytest.raises(CorruptLog, match="wrong size"):
         decompress_line(b"\x28\xb5\x2f\xfd\xc0\x00" + (1 << 40).to_bytes(8, "little"), 1)

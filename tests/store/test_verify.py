@@ -1,4 +1,4 @@
-"""Whatever is wrong with a log is found, at its position."""
+"""`verify_log` detects any damage to a log, and reports its position."""
 
 from collections.abc import Callable
 from typing import Any
@@ -56,7 +56,7 @@ def swap_events(one: int, two: int) -> Tamper:
 
 
 def rechain(position: int, /, **changes: Any) -> Tamper:
-    """Change what a line says, and every hash from there on so that the chain holds again."""
+    """Change the content of a line, and every hash from there on so that the chain is valid again."""
 
     def tamper(connection: Connection, stream_id: int) -> None:
         query = select(events).where(events.c.stream_id == stream_id).order_by(events.c.position)
@@ -100,8 +100,8 @@ TAMPERS = [
 
 @pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(("tamper", "position"), TAMPERS)
-def test_tampering_is_found(log: EventLog, tamper: Tamper, position: int) -> None:
-    nine_events(log)
+def test_verify_detects_tampering_at_its_position(log: EventLog, tamper: Tamper, position: int) -> None:
+    append_nine_events(log)
     verify_log(log, deep=True)
     damage(log, tamper)
     with pytest.raises(CorruptLog, match=f"^position {position}: ") as caught:
@@ -109,8 +109,8 @@ def test_tampering_is_found(log: EventLog, tamper: Tamper, position: int) -> Non
     assert caught.value.position == position
 
 
-def test_time_that_goes_back_is_found(log: EventLog) -> None:
-    nine_events(log)
+def test_verify_detects_event_older_than_its_predecessor(log: EventLog) -> None:
+    append_nine_events(log)
     damage(log, rechain(7, at=1))
     damage(log, set_event(7, at_us=1))
     with pytest.raises(CorruptLog, match="position 7: the time 1 is before the time of the last event, 2"):
@@ -152,8 +152,8 @@ def forget_object(name: str) -> Tamper:
         pytest.param(forget_object("Pod/default/p2"), 3, id="object forgotten"),
     ],
 )
-def test_a_wrong_index_is_found_by_a_deep_look(log: EventLog, tamper: Tamper, position: int) -> None:
-    nine_events(log)
+def test_only_deep_verify_detects_a_wrong_subject_index(log: EventLog, tamper: Tamper, position: int) -> None:
+    append_nine_events(log)
     damage(log, tamper)
     verify_log(log)
     with pytest.raises(CorruptLog) as caught:
@@ -161,7 +161,7 @@ def test_a_wrong_index_is_found_by_a_deep_look(log: EventLog, tamper: Tamper, po
     assert caught.value.position == position
 
 
-def test_progress_is_told(log: EventLog) -> None:
+def test_verify_reports_progress_after_10000_events(log: EventLog) -> None:
     log.append(drafts(10_001), at=1)
     told: list[int] = []
     verify_log(log, progress=told.append)
@@ -170,7 +170,7 @@ def test_progress_is_told(log: EventLog) -> None:
 
 @pytest.mark.sampled(every=2)
 @given(st.lists(any_drafts(max_size=4), max_size=4), st.data())
-def test_a_flipped_bit_is_found_where_it_is(
+def test_verify_detects_flipped_bit_at_its_position(
     new_log: NewLog, batches: list[list[Any]], data: st.DataObject
 ) -> None:
     log = new_log()
@@ -191,7 +191,7 @@ def test_a_flipped_bit_is_found_where_it_is(
     assert caught.value.position == event.position
 
 
-def nine_events(log: EventLog) -> None:
+def append_nine_events(log: EventLog) -> None:
     """Batches of 3, 3, 2 and 1 events at times 1, 2, 2 and 9; the Pods are p0 to p2, p9 only in the last."""
     log.append(drafts(3), at=1)
     log.append([draft("p0"), draft("p1"), draft("p2")], at=2)

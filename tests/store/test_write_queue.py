@@ -14,7 +14,7 @@ from ganger.store.log import EventLog
 from support.stores.drafts import draft
 
 
-def impatient(path: Path, timeout_s: float) -> closing[Store]:
+def with_timeout(path: Path, timeout_s: float) -> closing[Store]:
     return closing(open_store(f"sqlite:///{path}?timeout={timeout_s}", create=False, durable=False))
 
 
@@ -27,7 +27,7 @@ def test_short_writes_do_not_starve_each_other(sqlite_path: Path) -> None:
                 connection.exec_driver_sql("UPDATE streams SET objects = objects + 1")
                 time.sleep(0.02)  # a slow disk
 
-    with impatient(sqlite_path, 0.5) as one, impatient(sqlite_path, 0.5) as other:
+    with with_timeout(sqlite_path, 0.5) as one, with_timeout(sqlite_path, 0.5) as other:
         with one.writing() as connection:
             before = one.backend.lock_stream(connection, "default").objects
         with ThreadPoolExecutor(30) as threads:
@@ -36,8 +36,8 @@ def test_short_writes_do_not_starve_each_other(sqlite_path: Path) -> None:
             assert one.backend.lock_stream(connection, "default").objects == before + 60
 
 
-def test_a_long_write_of_this_process_is_not_blamed_on_another(sqlite_path: Path) -> None:
-    with impatient(sqlite_path, 0.05) as store, ThreadPoolExecutor(1) as thread:
+def test_lock_timeout_names_this_process_when_its_own_write_blocks(sqlite_path: Path) -> None:
+    with with_timeout(sqlite_path, 0.05) as store, ThreadPoolExecutor(1) as thread:
         log = EventLog(store, "default")
         with store.writing(), pytest.raises(StoreLocked, match="busy with a long write of this process"):
             thread.submit(log.append, [draft()], at=1).result()
@@ -45,9 +45,9 @@ def test_a_long_write_of_this_process_is_not_blamed_on_another(sqlite_path: Path
         assert thread.submit(log.append, [draft()], at=1).result().last == 2
 
 
-def test_writers_that_wait_for_another_program_all_learn_of_it(sqlite_path: Path) -> None:
+def test_all_queued_writers_raise_store_locked_on_an_external_lock(sqlite_path: Path) -> None:
     with (
-        impatient(sqlite_path, 0.05) as store,
+        with_timeout(sqlite_path, 0.05) as store,
         closing(sqlite3.connect(sqlite_path, isolation_level=None)) as other,
         ThreadPoolExecutor(8) as threads,
     ):

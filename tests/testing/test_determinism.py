@@ -10,8 +10,8 @@ from ganger.testing.determinism import (
     assert_deterministic,
 )
 from ganger.testing.strategies import memory_clusters
-from support.objects.books import Lines, MemoryCluster, lines_of
 from support.objects.build import group, node, pod
+from support.objects.memory_clusters import Lines, MemoryCluster, lines_of
 from support.suite.rounds import rounds
 
 pytestmark = pytest.mark.processes
@@ -27,7 +27,7 @@ def log_of(book: MemoryCluster) -> Lines:
     return Lines(lines_of(book))
 
 
-def test_any_log(processes: Processes) -> None:
+def test_random_logs_give_the_same_result_in_every_process(processes: Processes) -> None:
     @settings(max_examples=rounds(5, ci=100))
     @given(memory_clusters(min_size=15))
     def same_everywhere(book: MemoryCluster) -> None:
@@ -36,8 +36,8 @@ def test_any_log(processes: Processes) -> None:
     same_everywhere()
 
 
-def test_a_log_with_much_to_choose_from(processes: Processes) -> None:
-    """Many nodes and Pods that are all alike: nothing but names and arrival can tell them apart."""
+def test_log_with_many_equal_nodes_and_pods_is_deterministic(processes: Processes) -> None:
+    """Only names and the order of arrival can break the ties."""
     book = MemoryCluster(*[node(f"n{number}", cpu="4") for number in range(40)])
     for name in "abcdefgh":
         book.apply([group(name, 5), *[pod(f"{name}-{number}", cpu="1", group=name) for number in range(12)]])

@@ -12,20 +12,20 @@ from ganger.domain.log import events as ev
 from ganger.history.kube_events import EVENT_TTL_US, events_about_pod, recent_events
 from ganger.store.engine import Store
 from ganger.testing.machine import ClusterMachine
-from support.comparing.beside import Beside, WatchedBook
-from support.objects.books import times_told
+from support.comparing.model_checker import CheckedCluster, ModelChecker
 from support.objects.build import VIRTUAL_START_US, group, node, pod
+from support.objects.memory_clusters import event_counts
 from support.objects.strategies import actions
 from support.suite.rounds import rounds
 
 
-class BesideTheModel(ClusterMachine):
+class ModelCheckedMachine(ClusterMachine):
     """By the default profile, the only one that the model knows."""
 
     asked = actions()
 
     def __init__(self, store: Store) -> None:
-        self.beside = Beside(VIRTUAL_START_US)
+        self.beside = ModelChecker(VIRTUAL_START_US)
         super().__init__(store)
 
     def open(self) -> None:
@@ -42,21 +42,21 @@ class BesideTheModel(ClusterMachine):
 
     def teardown(self) -> None:
         super().teardown()
-        self.each_pod_tells_its_part()
+        self.check_events_by_pod()
 
-    def each_pod_tells_its_part(self) -> None:
-        """The Kubernetes Events of the cluster are those that its Pods tell of by themselves."""
+    def check_events_by_pod(self) -> None:
+        """The Kubernetes Events of the cluster equal the sum of those of its Pods."""
         added = (
             self.cluster.event(each.position).payload for each in self.cluster.log.events_of_type("PodAdded")
         )
         keys = {payload.key for payload in added if isinstance(payload, ev.PodAdded)}
         told = [event for key in sorted(keys) for event in events_about_pod(self.cluster, key)]
-        assert times_told(told) == times_told(
+        assert event_counts(told) == event_counts(
             recent_events(self.cluster, now=VIRTUAL_START_US + EVENT_TTL_US - 1)
         )
 
 
-def run(machine: type[ClusterMachine], store: Store) -> None:
+def run_machine(machine: type[ClusterMachine], store: Store) -> None:
     on_a_server = store.url.get_backend_name() != "sqlite"
     run_state_machine_as_test(
         lambda: machine(store),
@@ -69,19 +69,19 @@ def run(machine: type[ClusterMachine], store: Store) -> None:
 
 
 @pytest.mark.sampled(every=2)
-def test_any_order_of_events(shared_store: Store) -> None:
-    run(BesideTheModel, shared_store)
+def test_decisions_match_the_reference_model_in_any_order_of_events(shared_store: Store) -> None:
+    run_machine(ModelCheckedMachine, shared_store)
 
 
 @pytest.mark.sampled(every=2)
-def test_any_order_of_events_and_configurations(shared_store: Store) -> None:
-    run(ClusterMachine, shared_store)
+def test_invariants_survive_any_order_of_events_and_configurations(shared_store: Store) -> None:
+    run_machine(ClusterMachine, shared_store)
 
 
-def test_an_entity_keeps_its_attempts_while_only_a_terminating_pod_is_left() -> None:
+def test_group_retains_attempt_count_while_only_a_terminating_pod_is_left() -> None:
     leaving = pod("leaving", group="g")
     leaving["metadata"]["finalizers"] = ["example.com/slow"]
-    book = WatchedBook(node("n"), group("g", 1), leaving, pod("first", group="g"))
+    book = CheckedCluster(node("n"), group("g", 1), leaving, pod("first", group="g"))
     book.delete("Pod", "default/leaving")
     book.settle().apply([pod("second", group="g")])
     attempts = [each.payload for each in book.settle().events if isinstance(each.payload, ev.GroupAttempted)]

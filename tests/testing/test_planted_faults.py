@@ -77,12 +77,12 @@ def everywhere(tmp_path, monkeypatch):
     return plant
 
 
-def scheduled(score=None):
+def scheduled_log(score=None):
     """Position 7 adds the Pod `a`, and 9 the Pod `b`, which fits nowhere. With a score, each is one later."""
     cluster = MemoryCluster(*NODES)
     if score is not None:
         install(score())
-        cluster.configure(faults.enabling(score))
+        cluster.configure(faults.config_with(score))
     cluster.apply([pod("a", cpu="1"), pod("passing"), pod("b", cpu="3")])
     return Lines(lines_of(cluster.decide()))
 
@@ -97,8 +97,8 @@ def place_of(failure):
     return failure.difference.position, failure.difference.unequal.field
 
 
-def shown_by(failure):
-    """What the command of the failure prints in a shell."""
+def output_of(failure):
+    """Run the command of the failure in a shell, and return its output."""
     assert failure.command in str(failure)
     environment = os.environ | {"PATH": f"{Path(sys.executable).parent}:{search_path()}"}
     done = subprocess.run(
@@ -110,7 +110,7 @@ def shown_by(failure):
 
 def run_machine(store, *, score=None, number=0, processes=None, machine=ClusterMachine):
     class WithScore(machine):
-        configuration: ClassVar = score and faults.enabling(score)
+        configuration: ClassVar = score and faults.config_with(score)
 
     if score is not None:
         install(score())
@@ -123,7 +123,7 @@ def run_machine(store, *, score=None, number=0, processes=None, machine=ClusterM
 
 @pytest.mark.parametrize("score", [faults.RandomScore, faults.UnseededScore])
 @pytest.mark.parametrize("number", range(rounds(2, ci=10)))
-def test_the_machine_finds_a_random_score(sqlite_store, score, number):
+def test_state_machine_detects_a_random_score_plugin(sqlite_store, score, number):
     with pytest.raises((DifferenceFound, ExceptionGroup)) as raised:  # Hypothesis wraps a flaky failure
         run_machine(sqlite_store, score=score, number=number)
     failure = getattr(raised.value, "exceptions", [raised.value])[0]
@@ -131,7 +131,7 @@ def test_the_machine_finds_a_random_score(sqlite_store, score, number):
     assert f"--plugin support.objects.planted_faults:{score.name}" in failure.command
 
 
-def test_the_machine_finds_a_score_that_is_random_only_in_later_runs(sqlite_store, monkeypatch):
+def test_state_machine_detects_score_that_is_random_only_in_later_runs(sqlite_store, monkeypatch):
     runs = count(1)
 
     class Later(ClusterMachine):
@@ -148,7 +148,7 @@ def test_the_machine_finds_a_score_that_is_random_only_in_later_runs(sqlite_stor
     assert failure.difference.unequal.field.endswith("node")
 
 
-def test_the_machine_passes_with_a_sound_score_and_keeps_its_configuration(sqlite_store, processes):
+def test_state_machine_passes_with_deterministic_score_and_leaves_it_enabled(sqlite_store, processes):
     class Kept(ClusterMachine):
         @invariant()
         def the_score_is_enabled(self):
@@ -156,12 +156,12 @@ def test_the_machine_passes_with_a_sound_score_and_keeps_its_configuration(sqlit
             assert self.state.config.added_plugins == {"SoundScore"}
 
     install(faults.SoundScore())
-    Kept.configuration = faults.enabling(faults.SoundScore)
+    Kept.configuration = faults.config_with(faults.SoundScore)
     small = settings(UNSHRUNK, max_examples=2, stateful_step_count=4)
     run_state_machine_as_test(lambda: Kept(sqlite_store, processes=processes), settings=small)
 
 
-def test_a_clock_in_the_reducer_is_found_at_its_event_although_the_pod_is_deleted(monkeypatch, everywhere):
+def test_clock_read_in_reducer_is_detected_at_its_event_even_for_deleted_pod(monkeypatch, everywhere):
     cluster = MemoryCluster(*NODES, pod("a"))
     cluster.delete("Pod", "default/a")
     faults.clock_in_the_reducer(monkeypatch.setitem)
@@ -173,10 +173,10 @@ def test_a_clock_in_the_reducer_is_found_at_its_event_although_the_pod_is_delete
         str(each) in str(failure) for each in (first, second, "Node n5 created", "Pod default/a created")
     )
     everywhere("clock_in_the_reducer(operator.setitem)")
-    assert "pods['default/a'].created_us" in shown_by(failure)
+    assert "pods['default/a'].created_us" in output_of(failure)
 
 
-def test_the_machine_finds_a_clock_in_the_reducer(sqlite_store, monkeypatch):
+def test_state_machine_detects_reducer_that_reads_the_clock(sqlite_store, monkeypatch):
     faults.clock_in_the_reducer(monkeypatch.setitem)
     failure = failure_of(run_machine, sqlite_store)
     assert failure.difference.unequal.field == "pods['default/small-0'].created_us"
@@ -185,34 +185,36 @@ def test_the_machine_finds_a_clock_in_the_reducer(sqlite_store, monkeypatch):
     assert "apiVersion" not in printed
 
 
-def test_processes_find_a_clock_that_is_read_in_days(everywhere):
+def test_process_comparison_detects_reducer_that_reads_the_current_day(everywhere):
     everywhere("clock_in_the_reducer(operator.setitem, lambda: int(time.time() // 86400))")
     with Processes(("0", "0")) as both:
-        assert place_of(failure_of(both.assert_agree, scheduled())) == (7, "pods['default/a'].created_us")
+        assert place_of(failure_of(both.assert_agree, scheduled_log())) == (7, "pods['default/a'].created_us")
 
 
-def test_processes_find_a_choice_by_hash_order(processes):
-    log = scheduled(faults.FirstOfSet)
+def test_process_comparison_detects_node_choice_by_hash_order(processes):
+    log = scheduled_log(faults.FirstOfSet)
     assert_deterministic(log)  # one process has one order
     failure = failure_of(assert_deterministic, log, processes)
     assert place_of(failure) == (12, "node")
     assert failure.difference.sides[1].startswith("PYTHONHASHSEED=")
-    assert "is different when repeated" in shown_by(failure)
+    assert "is different when repeated" in output_of(failure)
 
 
-def test_the_machine_finds_a_choice_by_hash_order(sqlite_store, processes):
+def test_state_machine_detects_node_choice_by_hash_order(sqlite_store, processes):
     failure = failure_of(run_machine, sqlite_store, score=faults.FirstOfSet, processes=processes)
     assert failure.difference.unequal.field == "node"
 
 
-def test_processes_find_hash_order_in_the_reducer_where_it_begins(everywhere):
+def test_process_comparison_locates_first_event_that_depends_on_hash_order(everywhere):
     everywhere("hash_order_in_the_reducer(operator.setitem)")
     with Processes(("1", "2")) as both:
-        failure = failure_of(both.assert_agree, scheduled())
+        failure = failure_of(both.assert_agree, scheduled_log())
         position, field = place_of(failure)
         assert field == "nodes (the order of its keys)"
         assert (
-            len(set(both.result_hashes(Lines([each.line for each in scheduled().stored[: position - 1]]))))
+            len(
+                set(both.result_hashes(Lines([each.line for each in scheduled_log().stored[: position - 1]])))
+            )
             == 1
         )
 
@@ -224,23 +226,23 @@ def test_processes_find_hash_order_in_the_reducer_where_it_begins(everywhere):
         ("bound_priorities", (11, "bound_priorities[0]")),  # an index, which no snapshot has
     ],
 )
-def test_a_field_that_forks_share_is_found(shared, place, monkeypatch, everywhere):
-    log = scheduled()
+def test_determinism_check_detects_state_field_shared_between_forks(shared, place, monkeypatch, everywhere):
+    log = scheduled_log()
     faults.shared_by_forks(monkeypatch.setattr, shared)
     failure = failure_of(assert_deterministic, log)
     assert (place_of(failure), failure.difference.unequal.first) == (place, MISSING)
     everywhere(f"shared_by_forks(setattr, {shared!r})")
-    assert place[1] in shown_by(failure)
+    assert place[1] in output_of(failure)
 
 
-def test_a_shared_field_is_found_at_its_event_in_a_long_log(monkeypatch):
-    log = scheduled()
+def test_field_shared_between_forks_is_located_at_its_event_in_a_long_log(monkeypatch):
+    log = scheduled_log()
     monkeypatch.setattr(folds, "_MAX_FORKS", 2)
     faults.shared_by_forks(monkeypatch.setattr, "bound_priorities")
     assert place_of(failure_of(assert_folds_alike, log)) == (11, "bound_priorities[0]")
 
 
-def test_the_machine_finds_a_field_that_forks_share(sqlite_store, monkeypatch):
+def test_state_machine_detects_state_field_shared_between_forks(sqlite_store, monkeypatch):
     faults.shared_by_forks(monkeypatch.setattr, "bound_priorities")
     assert failure_of(run_machine, sqlite_store).difference.unequal.field == "bound_priorities[0]"
 
@@ -248,14 +250,14 @@ def test_the_machine_finds_a_field_that_forks_share(sqlite_store, monkeypatch):
 # The other failures
 
 
-def test_a_fold_that_depends_on_the_pieces_is_found_within_its_piece(monkeypatch):
+def test_fold_that_depends_on_chunk_size_is_detected_at_its_event(monkeypatch):
     def fold(state, events):
         state = reducer.fold(state, events)
         state.at += len(events) > 2
         return state
 
     monkeypatch.setattr(folds, "fold", fold)
-    failure = failure_of(assert_folds_alike, scheduled(), (5,))
+    failure = failure_of(assert_folds_alike, scheduled_log(), (5,))
     assert (place_of(failure), failure.difference.sides[1]) == ((3, "at"), "folded 5 at once")
     assert "--pieces 5" in failure.command
 
@@ -266,14 +268,14 @@ def without_queue(body):
     return state
 
 
-def test_a_snapshot_that_loses_something_is_found(monkeypatch):
+def test_fold_and_decision_checks_detect_snapshot_that_loses_the_queue(monkeypatch):
     monkeypatch.setattr(folds, "decode_state", without_queue)
-    assert place_of(failure_of(assert_folds_alike, scheduled())) == (1, "last_changes[1]")
+    assert place_of(failure_of(assert_folds_alike, scheduled_log())) == (1, "last_changes[1]")
     monkeypatch.setattr(decisions, "decode_state", without_queue)
-    assert place_of(failure_of(assert_decides_alike, scheduled())) == (9, "events[0]")
+    assert place_of(failure_of(assert_decides_alike, scheduled_log())) == (9, "events[0]")
 
 
-def test_a_decision_that_changes_the_state_is_found(monkeypatch):
+def test_decision_check_detects_decide_that_mutates_the_state(monkeypatch):
     monkeypatch.setattr(decisions, "decide", lambda state, _: state.priority_classes.clear())
     failure = failure_of(assert_decides_alike, Lines(lines_of(MemoryCluster(priority_class("high", 5)))))
     assert place_of(failure) == (1, "priority_classes.high")
@@ -285,14 +287,18 @@ def moved_to_another_node(lines):
 
 
 def test_ganger_replay_shows_a_decision_that_differs():
-    failure = failure_of(assert_replays, Lines(moved_to_another_node([e.line for e in scheduled().stored])))
+    failure = failure_of(
+        assert_replays, Lines(moved_to_another_node([e.line for e in scheduled_log().stored]))
+    )
     assert failure.difference.unequal == ("node", "n5", "n0")
     assert failure.command.startswith("ganger replay ")
-    assert "diverged at position 11" in shown_by(failure)
+    assert "diverged at position 11" in output_of(failure)
     assert failure_of(assert_replays, str(failure.log)).log == failure.log
 
 
-def test_a_pruned_log_is_checked_and_saved_with_its_beginning(sqlite_store, processes, monkeypatch):
+def test_determinism_check_accepts_pruned_log_and_saves_its_start_on_failure(
+    sqlite_store, processes, monkeypatch
+):
     machine = ClusterMachine(sqlite_store)
     machine.apply(NODES)
     machine.apply([pod("a")])
@@ -305,7 +311,7 @@ def test_a_pruned_log_is_checked_and_saved_with_its_beginning(sqlite_store, proc
     assert replay(ArchivedLog(failure.log)).begins_after == len(NODES)
 
 
-def test_an_eviction_against_the_policy_is_explained():
+def test_policy_check_reports_eviction_of_a_victim_with_equal_priority():
     cluster = MemoryCluster(priority_class("high", 5), node("n", cpu="1"), pod("low", cpu="1", node="n"))
     cluster.configure(configuration(ganger={"policy": "gpu"}))
     cluster.apply([pod("urgent", cpu="1", priorityClassName="high")])
@@ -319,7 +325,7 @@ def test_an_eviction_against_the_policy_is_explained():
     failure = failure_of(assert_policy_holds, events)
     assert isinstance(events[failure.difference.position - 1].payload, ev.PodEvicted)
     assert failure.difference.unequal == ("the victim's priority", 0, "at most -1")
-    assert "the victim's priority" in shown_by(failure)
+    assert "the victim's priority" in output_of(failure)
 
 
 @pytest.mark.parametrize(
@@ -330,22 +336,22 @@ def test_an_eviction_against_the_policy_is_explained():
         (faults.TwoMinds, "refused.n0", "by rules_out"),
     ],
 )
-def test_a_plugin_with_two_answers_is_explained(plugin, field, side):
+def test_plugin_check_reports_plugin_that_gives_inconsistent_answers(plugin, field, side):
     failure = failure_of(assert_same_answers, plugin, NODES, [pod("a")])
     assert (failure.difference.position, failure.difference.sides[1][: len(side)]) == (7, side)
     assert failure.difference.unequal.field.startswith(field)
-    assert f"Plugin {plugin.name} gives two answers for Pod default/a" in shown_by(failure)
+    assert f"Plugin {plugin.name} gives two answers for Pod default/a" in output_of(failure)
 
 
-def test_a_plugin_that_no_other_process_can_import_is_named(processes):
+def test_process_comparison_rejects_plugin_that_cannot_be_imported(processes):
     class Local(faults.SoundScore):
         name = "Local"
 
     with pytest.raises(GangerError, match="define it at the top of a module"):
-        processes.assert_agree(scheduled(Local))
+        processes.assert_agree(scheduled_log(Local))
 
 
-def test_an_invariant_of_ones_own_gets_the_steps_and_the_log(sqlite_store):
+def test_failure_of_custom_invariant_reports_the_steps_and_saved_log(sqlite_store):
     class Strict(ClusterMachine):
         @invariant()
         def nothing_is_bound(self):
@@ -358,7 +364,7 @@ def test_an_invariant_of_ones_own_gets_the_steps_and_the_log(sqlite_store):
     assert replay(ArchivedLog(note.rpartition("The log is in ")[2].removesuffix("."))).same
 
 
-def test_a_gang_that_waits_in_vain_is_explained(tmp_path, monkeypatch):
+def test_state_machine_reports_schedulable_pod_that_misses_its_retry(tmp_path, monkeypatch):
     with closing(open_store(tmp_path / "machine.db", create=True)) as store:
         machine = ClusterMachine(store)
         machine.apply([node("small", cpu="1"), pod("a", cpu="2")])
@@ -367,11 +373,11 @@ def test_a_gang_that_waits_in_vain_is_explained(tmp_path, monkeypatch):
         machine.apply([node("large")])
         failure = failure_of(machine.no_retry_is_missed)
     assert failure.difference.unequal[1:] == ("waits for a change", "Pod default/a bound to large")
-    assert "Pod default/a" in shown_by(failure)
+    assert "Pod default/a" in output_of(failure)
 
 
 @pytest.mark.parametrize("words", [["missing.jsonl"], ["--plugin", "no:Such", "x"], ["--pieces", "0", "x"]])
-def test_the_program_refuses_bad_input_in_a_line(words):
+def test_testing_cli_exits_2_without_traceback_on_bad_input(words):
     command = [sys.executable, "-m", "ganger.testing", *words]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert (done.returncode, "error: " in done.stderr, "Traceback" in done.stderr) == (2, True, False)

@@ -24,7 +24,7 @@ def failed_logs(tmp_path, monkeypatch):
     monkeypatch.setenv(FOLDER_VARIABLE, str(tmp_path))
 
 
-def run(factory, **options):
+def run_machine(factory, **options):
     run_state_machine_as_test(seed(0)(factory), settings=settings(UNSHRUNK, **options))
 
 
@@ -36,19 +36,19 @@ def run(factory, **options):
         (faults.gang_stays_gated, "although it is not gated|is tried before PodGroup"),
         (faults.priorities_inverted, "which has a higher priority"),
         (faults.youngest_first, "was queued earlier"),
-        (faults.commit_check_says_yes, "is committed, although|overbooks|is bound below"),
+        (faults.commit_check_always_passes, "is committed, although|overbooks|is bound below"),
         (faults.commit_check_misses_new_pods, "overbooks the node"),
         (faults.reducer_ignores_node_updates, "is not tried|although it fits|is bound to|overbooks"),
         (faults.snapshot_drops_attempts, r"field +pods\[.*\]\.attempts"),
     ],
 )
-def test_the_machine_finds_a_wrong_rule(sqlite_store, monkeypatch, fault, report):
+def test_state_machine_detects_each_planted_scheduling_bug(sqlite_store, monkeypatch, fault, report):
     fault(monkeypatch)
     with pytest.raises(DifferenceFound, match=report):
-        run(lambda: ClusterMachine(sqlite_store))
+        run_machine(lambda: ClusterMachine(sqlite_store))
 
 
-def test_the_command_of_a_broken_rule_shows_it_without_the_fault(sqlite_store, monkeypatch, capsys):
+def test_printed_command_shows_rule_violation_after_the_bug_is_removed(sqlite_store, monkeypatch, capsys):
     machine = ClusterMachine(sqlite_store)
     machine.apply([node("n", cpu="1"), *group_with_pods("g", 2, [1, 1])])
     with monkeypatch.context() as patch:
@@ -66,7 +66,7 @@ def test_the_command_of_a_broken_rule_shows_it_without_the_fault(sqlite_store, m
     ]
 
 
-def test_a_fault_that_shows_only_once_is_reported(sqlite_store, monkeypatch):
+def test_state_machine_reports_bug_that_occurs_in_only_one_run(sqlite_store, monkeypatch):
     runs = count(1)
 
     class Once(ClusterMachine):
@@ -80,11 +80,11 @@ def test_a_fault_that_shows_only_once_is_reported(sqlite_store, monkeypatch):
         return Once(sqlite_store)
 
     with monkeypatch.context() as patch, pytest.raises(ExceptionGroup) as raised:
-        run(machine)
+        run_machine(machine)
     assert raised.group_contains(DifferenceFound, match="was queued earlier")
 
 
-def test_a_run_decides_gangs_and_composites_both_ways_and_commits_late(sqlite_store):
+def test_state_machine_covers_both_outcomes_of_each_kind_and_late_commits(sqlite_store):
     seen = Counter()
 
     class Counting(ClusterMachine):
@@ -96,7 +96,7 @@ def test_a_run_decides_gangs_and_composites_both_ways_and_commits_late(sqlite_st
                     seen[attempt.entity.partition("/")[0], attempt.outcome] += 1
                     seen["late"] += attempt.snapshot < event.position - 1
 
-    run(lambda: Counting(sqlite_store), stateful_step_count=1)
+    run_machine(lambda: Counting(sqlite_store), stateful_step_count=1)
     kinds, outcomes = ("Pod", "PodGroup", "CompositePodGroup"), ("scheduled", "unschedulable")
     decisions = [(kind, outcome) for kind in kinds for outcome in outcomes]
     assert [
@@ -104,7 +104,7 @@ def test_a_run_decides_gangs_and_composites_both_ways_and_commits_late(sqlite_st
     ] == []
 
 
-def test_a_subclass_with_changes_of_its_own_gets_no_situation(sqlite_store):
+def test_machine_subclass_with_custom_actions_gets_no_built_in_scenarios(sqlite_store):
     nodes = set()
 
     class Own(ClusterMachine):
@@ -113,5 +113,5 @@ def test_a_subclass_with_changes_of_its_own_gets_no_situation(sqlite_store):
         def teardown(self):
             nodes.update(self.state.node_records)
 
-    run(lambda: Own(sqlite_store), max_examples=4)
+    run_machine(lambda: Own(sqlite_store), max_examples=4)
     assert set() < nodes <= {"n0", "n1", "n2", "n3"}

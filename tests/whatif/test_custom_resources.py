@@ -1,4 +1,4 @@
-"""A custom resource gets no yes if its CRD, a webhook or its operator would refuse it or misread it."""
+"""No start is predicted for a custom resource that its CRD, a webhook or its operator rejects or misreads."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.domain.workloads.validation.manifest_faults import describe_possible_mistakes
 from ganger.testing.manifests import GPU
 from ganger.whatif.manifest_checks import validate_submitted_manifest
-from support.objects.job_objects import made
+from support.objects.job_objects import new_job
 from support.objects.sample_jobs import job_spec, ray_spec, runtime, step, template_of
 from support.objects.submitted_jobs import QUEUE, cluster_of, kueue, volcano_queues
 
@@ -16,7 +16,7 @@ ELASTIC = {"annotations": {"kueue.x-k8s.io/elastic-job": "true"}}
 
 
 def job_of(kind, metadata=(), **spec):
-    job = made(kind, **spec)
+    job = new_job(kind, **spec)
     return job | {"metadata": {"name": "train", "namespace": "default", **dict(metadata)}}
 
 
@@ -60,13 +60,13 @@ def pytorch_job(**fields):
         ({"names": [f"w{index}" for index in range(18)]}, "workerGroupSpecs: .* at most 17"),
     ],
 )
-def test_kueue_refuses_some_clusters_of_ray(submit, kind, fields, named):
+def test_kueue_rejects_ray_autoscaling_and_invalid_worker_groups(submit, kind, fields, named):
     with pytest.raises(BadRequest, match=named):
         submit(cluster_of(*kueue(8)), on_ray(kind, IN_QUEUE, **fields))
 
 
 @pytest.mark.parametrize("metadata", [{}, IN_QUEUE | ELASTIC])
-def test_an_autoscaler_is_allowed_without_a_queue_and_in_an_elastic_job(submit, metadata):
+def test_ray_autoscaling_is_allowed_without_a_queue_or_in_an_elastic_job(submit, metadata):
     job = on_ray("RayCluster", metadata, enableInTreeAutoscaling=True)
     job["spec"]["headGroupSpec"]["template"] = template_of(1)
     cluster = cluster_of(*kueue(8))
@@ -77,7 +77,7 @@ def test_an_autoscaler_is_allowed_without_a_queue_and_in_an_elastic_job(submit, 
 
 
 @pytest.mark.parametrize("jobs", [18, 19])
-def test_a_workload_has_at_most_18_pod_sets(submit, jobs):
+def test_job_set_in_kueue_starts_only_with_at_most_18_pod_sets(submit, jobs):
     (found,) = submit(cluster_of(*kueue(8)), job_set(IN_QUEUE, jobs))
     assert (bool(found.starts), "PodSets" in repr(found)) == (jobs == 18, jobs == 19)
 
@@ -94,12 +94,12 @@ def test_a_workload_has_at_most_18_pod_sets(submit, jobs):
         ),
     ],
 )
-def test_an_invalid_part_is_refused(manifest, named):
+def test_check_manifest_rejects_invalid_nested_field_of_custom_resource(manifest, named):
     with pytest.raises(BadRequest, match=named):
         validate_submitted_manifest(manifest)
 
 
-def test_a_runtime_may_lack_what_its_job_gives():
+def test_training_runtime_without_an_image_is_accepted():
     node = step("node", "trainer")
     node["template"]["spec"]["parallelism"] = 2
     del node["template"]["spec"]["template"]["spec"]["containers"][0]["image"]
@@ -108,7 +108,7 @@ def test_a_runtime_may_lack_what_its_job_gives():
 
 @pytest.mark.parametrize("is_submitted", [False, True])
 @pytest.mark.parametrize("depth", ["JobSet", "Job", "Pod"])
-def test_a_queue_in_a_runtime_is_named(submit, depth, is_submitted):
+def test_queue_label_in_training_runtime_makes_start_unknown(submit, depth, is_submitted):
     its_runtime = runtime()
     of_set = its_runtime["spec"]["template"]
     of_job = of_set["spec"]["replicatedJobs"][0]["template"]
@@ -119,7 +119,7 @@ def test_a_queue_in_a_runtime_is_named(submit, depth, is_submitted):
     assert (found.starts, "the queue missing" in found.cause) == (None, True)
 
 
-def test_a_field_that_the_crd_preserves_gets_a_warning(submit):
+def test_unknown_field_that_the_crd_preserves_gets_a_warning(submit):
     job = job_of("SparkApplication", driver={"template": with_container(colour="red")})
     (found,) = submit(cluster_of(), job)
     assert ["containers[0].colour is an unknown field" in each for each in found.warnings] == [True]
@@ -134,12 +134,12 @@ def test_a_field_that_the_crd_preserves_gets_a_warning(submit):
         ({"resources": {GPU: 1}}, True),
     ],
 )
-def test_an_accepted_unknown_field_is_doubted_only_if_it_is_about_resources(fields, is_doubted):
+def test_accepted_unknown_field_is_flagged_only_if_it_is_about_resources(fields, is_doubted):
     validate_submitted_manifest(job := pytorch_job(**fields), is_accepted=True)
     assert ["misplaced" in each for each in describe_possible_mistakes(job, READER_OF)] == [True] * is_doubted
 
 
-def test_an_accepted_unknown_field_is_no_refusal_and_hides_no_fault():
+def test_accepted_manifest_may_have_unknown_fields_but_no_invalid_values():
     with pytest.raises(BadRequest, match="colour: "):
         validate_submitted_manifest(pytorch_job(colour="red"))
     validate_submitted_manifest(pytorch_job(colour="red"), is_accepted=True)
@@ -159,7 +159,7 @@ def test_an_accepted_unknown_field_is_no_refusal_and_hides_no_fault():
         (job_set(groupName="a"), ()),
     ],
 )
-def test_a_near_miss_of_a_field_that_is_read_is_named(submit, job, names):
+def test_misspelled_field_makes_start_unknown_and_suggests_right_name(submit, job, names):
     (found,) = submit(cluster_of(runtime()), job)
     assert found.starts is (None if names else True), found.cause
     assert all(name in found.cause for name in names)
@@ -176,7 +176,7 @@ def with_minimum(kind, least):
 
 
 @pytest.mark.parametrize("kind", ["Job-volcano", "PyTorchJob", "AppWrapper"])
-def test_a_minimum_above_the_number_of_pods_gets_no_yes(submit, kind):
+def test_min_available_above_the_pod_count_makes_start_unknown(submit, kind):
     cluster = cluster_of(*volcano_queues(8))
     assert submit(cluster, with_minimum(kind, 2))[0].starts
     (found,) = submit(cluster, with_minimum(kind, 3))

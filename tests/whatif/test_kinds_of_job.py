@@ -9,7 +9,7 @@ from ganger.replay.exporting.redact import redact_log
 from ganger.testing.manifests import GPU, node, pod
 from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.whatif import whatif
-from support.objects.job_objects import made
+from support.objects.job_objects import new_job
 from support.objects.sample_jobs import SAMPLES, job_spec, runtime, step, template_of
 from support.questions.asking import answer, case_of, codes
 from support.running.observed import added, observed
@@ -45,9 +45,9 @@ def with_field(job, path, value):
 def two_units(kind, template):
     """A job with two Jobs or groups, each of two Pods."""
     if kind == "LeaderWorkerSet":
-        return made(kind, replicas=2, leaderWorkerTemplate={"size": 2, "workerTemplate": template})
+        return new_job(kind, replicas=2, leaderWorkerTemplate={"size": 2, "workerTemplate": template})
     spec = job_spec(2, 1) | {"template": template}
-    return made(kind, replicatedJobs=[{"name": "w", "replicas": 2, "template": {"spec": spec}}])
+    return new_job(kind, replicatedJobs=[{"name": "w", "replicas": 2, "template": {"spec": spec}}])
 
 
 def test_the_pods_of_a_job_set_have_the_names_of_their_jobs(submit):
@@ -64,7 +64,7 @@ def test_the_pods_of_a_job_set_have_the_names_of_their_jobs(submit):
         ("LeaderWorkerSet", "leaderworkerset.sigs.k8s.io/group-index"),
     ],
 )
-def test_a_rule_for_the_pods_of_one_unit_leaves_the_other_units_alone(submit, kind, label):
+def test_anti_affinity_by_match_label_keys_applies_within_one_job_or_group(submit, kind, label):
     """Four Pods share two nodes, if only those of the same unit avoid each other."""
     template = template_of(1, "Never" if kind == "JobSet" else "Always")
     term = {
@@ -88,12 +88,14 @@ def test_a_launcher_does_not_take_the_node_of_a_worker(submit, kind):
     first, second = {"replicas": 1, "template": launcher}, {"replicas": 2, "template": worker}
     tasks = [first | {"name": "launcher", "dependsOn": {"name": ["w"]}}, second | {"name": "w"}]
     spec = {"mpiReplicaSpecs": {"Launcher": first, "Worker": second}}
-    job = made(kind, **(spec if kind == "MPIJob" else {"tasks": tasks, "schedulerName": "default-scheduler"}))
+    job = new_job(
+        kind, **(spec if kind == "MPIJob" else {"tasks": tasks, "schedulerName": "default-scheduler"})
+    )
     assert submit(job, objects=[node("small", cpu="2", memory="1Gi")]).submitted[0].starts
 
 
 def wrapped(job):
-    return made("AppWrapper", components=[{"template": job}])
+    return new_job("AppWrapper", components=[{"template": job}])
 
 
 LWS_CLAIMS = [{"metadata": {"name": "data"}, "spec": CLAIM | {"storageClassName": "missing"}}]
@@ -115,7 +117,7 @@ STORAGE = {"backend": "rocksdb", "storage": {"size": "1Gi"}}
         ("RayService", "rayClusterConfig.gcsFaultToleranceOptions", STORAGE, "Options.storage"),
     ],
 )
-def test_a_field_that_was_not_evaluated_is_named(submit, kind, path, value, named):
+def test_unevaluated_field_is_named_and_makes_start_unknown(submit, kind, path, value, named):
     job = with_field(sample(kind), path, value)
     (found,) = submit(job).submitted
     assert (found.starts, named in found.not_judged) == (None, True)
@@ -123,7 +125,7 @@ def test_a_field_that_was_not_evaluated_is_named(submit, kind, path, value, name
     assert ("scheduling.room", "unknown") in codes(told)
 
 
-def test_a_field_of_a_wrapped_job_is_named(submit):
+def test_unevaluated_field_inside_app_wrapper_makes_start_unknown(submit):
     (found,) = submit(wrapped(with_field(sample("JobSet"), "volumeClaimPolicies", POLICIES))).submitted
     assert (found.starts, found.not_judged) == (None, "the field spec.volumeClaimPolicies was not checked")
 
@@ -131,13 +133,13 @@ def test_a_field_of_a_wrapped_job_is_named(submit):
 @pytest.mark.parametrize(
     ("path", "value"), [("volumes", [{"name": "d", "emptyDir": {}}]), ("driver.sidecars", [])]
 )
-def test_a_field_without_effect_leaves_no_doubt(submit, path, value):
+def test_spark_job_with_only_empty_dir_or_no_sidecars_is_predicted_to_start(submit, path, value):
     assert submit(with_field(sample("Spark"), path, value)).submitted[0].starts
 
 
 def train_job(nodes=None, gpus=None, ref=(), **spec):
     trainer = {"numNodes": nodes, "resourcesPerNode": gpus and {"limits": {GPU: gpus}}}
-    return made("TrainJob", runtimeRef={"name": "torch", **dict(ref)}, trainer=trainer, **spec)
+    return new_job("TrainJob", runtimeRef={"name": "torch", **dict(ref)}, trainer=trainer, **spec)
 
 
 def mpi(*, as_node):
@@ -145,7 +147,7 @@ def mpi(*, as_node):
     return runtime(jobs=[step("node"), launcher], mlPolicy={"mpi": {"runLauncherAsNode": as_node}})
 
 
-def patch(**spec):
+def runtime_patch(**spec):
     job = {"name": "node", "template": {"spec": {"template": {"spec": spec}}}}
     return [
         {
@@ -156,7 +158,7 @@ def patch(**spec):
 
 
 WITH_GPUS = runtime(jobs=[step("node", "trainer", {"limits": {GPU: 2, "cpu": 3}})], mlPolicy={"numNodes": 4})
-ON_N0 = patch(nodeSelector={HOST: "n0"})
+ON_N0 = runtime_patch(nodeSelector={HOST: "n0"})
 
 
 @pytest.mark.parametrize(
@@ -179,7 +181,7 @@ ON_N0 = patch(nodeSelector={HOST: "n0"})
         ),
     ],
 )
-def test_a_train_job_wants_the_pods_of_its_runtime(its_runtime, job, expected):
+def test_train_job_takes_pod_counts_and_limits_from_runtime_and_overrides(its_runtime, job, expected):
     def wanted(role):
         (container,) = role.template["spec"]["containers"]
         return role.name, role.number, container["resources"].get("limits")
@@ -223,21 +225,23 @@ def test_a_train_job_wants_the_pods_of_its_runtime(its_runtime, job, expected):
         ),
     ],
 )
-def test_a_train_job_is_judged_with_its_runtime(submit, objects, job, starts, cause):
+def test_predicted_start_of_train_job_depends_on_its_training_runtime(submit, objects, job, starts, cause):
     (found,) = submit(job, objects=objects).submitted
     assert (found.starts, cause in found.cause) == (starts, True), found.cause
 
 
-def test_why_names_a_runtime_that_does_not_exist():
+def test_why_reports_missing_training_runtime_as_blocking():
     told = answer([*NODES, runtime(), train_job(ref={"name": "troch"})], "TrainJob/team/train")
     assert codes(told)[0] == ("controller.objectMissing", "blocks")
 
 
-def test_a_log_has_no_program_of_a_runtime_and_a_redacted_log_no_name():
+def test_train_job_is_stored_without_command_or_env_and_redacted_of_names():
     program = {"command": ["hunter2"], "args": ["hunter2"], "env": [{"name": "KEY", "value": "hunter2"}]}
     trainer = step("node", "trainer")
     trainer["template"]["spec"]["template"]["spec"]["containers"][0] |= program
-    job = train_job(runtimePatches=patch(serviceAccountName="acme", containers=[{"name": "acme", **program}]))
+    job = train_job(
+        runtimePatches=runtime_patch(serviceAccountName="acme", containers=[{"name": "acme", **program}])
+    )
     job["spec"]["trainer"] |= program
     with case_of([*NODES, runtime(jobs=[trainer]), job], "TrainJob/team/train") as case:
         kept = json.dumps(case.job.parts[0].manifest)

@@ -51,7 +51,7 @@ def starts(told):
 
 
 @pytest.mark.parametrize(("kind", "changes", "field"), NEW)
-def test_a_new_object(kind, changes, field):
+def test_check_manifest_accepts_valid_objects_and_names_invalid_fields(kind, changes, field):
     if field is None:
         validate_submitted_manifest(manifest(kind, changes))
     else:
@@ -92,7 +92,7 @@ def wrapped_unknown(job):
 @pytest.mark.parametrize(
     "holding", [job_set, pytorch_job, ray_job, wrapped, wrapped_unknown, lambda job: wrapped(ray_job(job))]
 )
-def test_the_template_of_any_kind_has_the_faults_that_it_has_in_a_job(holding):
+def test_pod_template_in_custom_resource_is_validated_as_in_a_job(holding):
     for kind, changes, field in NEW:
         if kind == "Job" and all(path.startswith(POD) and path != f"{POD}.restartPolicy" for path in changes):
             job = holding(manifest(kind, changes))
@@ -100,7 +100,7 @@ def test_the_template_of_any_kind_has_the_faults_that_it_has_in_a_job(holding):
             assert [f"{field}: " in each for each in found[:1]] == [True] * bool(field), (changes, found)
 
 
-def test_the_jobs_of_a_job_set_get_its_defaults_and_its_claims():
+def test_jobs_in_job_set_are_validated_with_its_defaults_and_volume_claims():
     policies = [{"templates": [{"metadata": {"name": "data"}, "spec": CLAIM}]}]
     valid = {f"{POD}.restartPolicy": None, "spec.backoffLimitPerIndex": 1, **MOUNT}
     validate_submitted_manifest(job_set(manifest("Job", valid), volumeClaimPolicies=policies))
@@ -109,7 +109,7 @@ def test_the_jobs_of_a_job_set_get_its_defaults_and_its_claims():
 
 
 @pytest.mark.parametrize("changes", [{f"{MAIN}.image": None}, MOUNT])
-def test_what_an_operator_may_fill_in_gives_no_yes_and_no_no(whatif, changes):
+def test_missing_field_that_operator_may_default_makes_start_unknown(whatif, changes):
     assert starts(whatif([pytorch_job(manifest("Job", changes))], "-o", "json")) == [("train", None)]
 
 
@@ -117,7 +117,7 @@ def test_a_wrapped_job_may_have_a_generated_name():
     validate_submitted_manifest(wrapped(manifest("Job", {"metadata": {"generateName": "a-"}})))
 
 
-def test_a_quantity_outside_of_templates_is_checked():
+def test_invalid_quantity_outside_pod_templates_is_rejected():
     job = ray_job(manifest("Job"))
     job["spec"]["rayClusterSpec"]["autoscalerOptions"] = {"resources": {"limits": {"memory": "1GB"}}}
     with pytest.raises(BadRequest, match=r"autoscalerOptions.resources.limits.memory: "):
@@ -125,7 +125,7 @@ def test_a_quantity_outside_of_templates_is_checked():
 
 
 @pytest.mark.parametrize(("kind", "before", "changes", "field"), EDITS)
-def test_an_edit(kind, before, changes, field):
+def test_update_is_rejected_only_if_it_changes_an_immutable_field(kind, before, changes, field):
     new, old = manifest(kind, before | changes), manifest(kind, before)
     if field is None:
         updated(new, old)
@@ -134,14 +134,14 @@ def test_an_edit(kind, before, changes, field):
             updated(new, old)
 
 
-def test_fields_of_newer_versions_are_taken():
+def test_fields_of_newer_kubernetes_versions_are_accepted():
     gang = {"schedulingPolicy": {"gang": {}}, "schedulingConstraints": {"topology": [{"key": "rack"}]}}
     newer = manifest("Job", {"spec.scheduling": gang, **volume(emptyDir={"mode": 511})})
     newer["spec"]["template"]["spec"]["containers"][0]["volumeMounts"][0]["bindMountOptions"] = ["noexec"]
     validate_submitted_manifest(newer)
 
 
-def test_a_gang_larger_than_its_job_is_refused():
+def test_job_with_min_count_above_parallelism_is_rejected():
     with pytest.raises(BadRequest, match="minCount: Invalid value: 2: must not be greater than parallelism"):
         validate_submitted_manifest(manifest("Job", {"spec.scheduling.schedulingPolicy.gang.minCount": 2}))
 
@@ -154,7 +154,7 @@ def test_the_resources_of_a_suspended_job_can_change_since_1_36():
         updated(new, old, 35)
 
 
-def test_what_kueue_wrote_into_a_job_stays():
+def test_update_preserves_node_selector_that_kueue_added_to_a_job():
     queued = {"metadata.labels": {"kueue.x-k8s.io/queue-name": "a"}}
     admitted = manifest("Job", {**queued, f"{POD}.nodeSelector.pool": "a"})
     wanted, _ = updated(manifest("Job", queued), admitted)
@@ -167,13 +167,13 @@ def test_what_kueue_wrote_into_a_job_stays():
 @pytest.mark.parametrize(
     "path", [f"{MAIN}.image", "metadata.name", "spec.parallelism", f"{POD}.nodeSelector.a"]
 )
-def test_a_placeholder_is_named(path, text):
+def test_unexpanded_placeholder_is_rejected_with_its_field_path(path, text):
     with pytest.raises(BadRequest, match="must not be a placeholder") as refusal:
         validate_submitted_manifest(manifest("Job", {path: text}))
     assert [each.field for each in refusal.value.causes] == [path.replace(".0", "[0]")]
 
 
-def test_argo_fills_in_its_own_placeholders():
+def test_placeholders_in_argo_workflow_are_accepted():
     spec = {
         "entrypoint": "a",
         "templates": [{"name": "a", "container": {"image": "{{inputs.parameters.i}}"}}],
@@ -183,7 +183,7 @@ def test_argo_fills_in_its_own_placeholders():
     )
 
 
-def test_a_million_pods_get_one_line_with_their_document(whatif):
+def test_job_with_a_million_pods_exits_2_and_names_its_yaml_document(whatif):
     huge = manifest("Job", {"spec.parallelism": 10**6, "spec.completions": 10**6}, "huge")
     code, out, err = whatif([huge, manifest("Job")])
     assert (code, out) == (2, "")
@@ -192,14 +192,14 @@ def test_a_million_pods_get_one_line_with_their_document(whatif):
     )
 
 
-def test_a_job_that_exists_must_be_deleted_first(whatif):
+def test_changing_image_of_existing_job_requires_the_delete_flag(whatif):
     there, new = [manifest("Job")], [manifest("Job", {f"{MAIN}.image": "j"})]
     code, _, err = whatif(new, there=there)
     assert (code, "immutable" in err) == (2, True)
     assert starts(whatif(new, "--delete", "job/train", "-o", "json", there=there)) == [("train", True)]
 
 
-def test_volumes_without_claims_get_an_answer(whatif):
+def test_job_with_inline_volumes_is_predicted_to_start(whatif):
     sources = {
         "csi": {"driver": "bucket.example.com", "volumeAttributes": {"bucket": "b"}},
         "nfs": {"server": "s", "path": "/"},
@@ -212,7 +212,7 @@ def test_volumes_without_claims_get_an_answer(whatif):
     assert starts(whatif([manifest("Job", {f"{POD}.volumes": volumes})], "-o", "json")) == [("train", True)]
 
 
-def test_generated_names_are_new_and_the_same_each_time(whatif):
+def test_generate_name_gives_unique_and_deterministic_names(whatif):
     jobs = [manifest("Job", {"metadata": {"generateName": "train-"}, f"{MAIN}.image": "j"})] * 2
     first, again = (starts(whatif(jobs, "-o", "json", there=[manifest("Job")])) for _ in range(2))
     assert first == again

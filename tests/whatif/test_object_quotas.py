@@ -25,7 +25,7 @@ def cron_job(name):
     return thing("batch/v1", "CronJob", name, spec)
 
 
-def answers(folder, objects, manifests, deleted=()):
+def submit_jobs(folder, objects, manifests, deleted=()):
     """Return the submitted jobs in a cluster from a file, which does not say what was listed."""
     targets = [(parse_kind_to_delete("job"), f"default/{name}") for name in deleted]
     with observed(folder, added(*cluster_of(*objects))) as cluster:
@@ -46,15 +46,15 @@ def answers(folder, objects, manifests, deleted=()):
         pytest.param("0", [small_job("b"), job_set("a", 3)], [True, False], id="before a JobSet"),
     ],
 )
-def test_jobs_take_the_quota_in_order(tmp_path, used, manifests, starts):
-    found = answers(tmp_path, [quota(JOBS, "3", used)], manifests)
+def test_submitted_jobs_consume_job_count_quota_in_order(tmp_path, used, manifests, starts):
+    found = submit_jobs(tmp_path, [quota(JOBS, "3", used)], manifests)
     assert [verdict([each]) for each in found] == [(each, None if each else OVER) for each in starts]
     for each in (one for one in found if not one.starts):
         assert "Pods need" not in str(each.findings)
         assert [one.kind for one in each.would_help if one.proved] == ["raiseQuota"]
 
 
-def test_a_deleted_job_frees_its_place(tmp_path):
+def test_deleted_job_frees_one_slot_of_job_count_quota(tmp_path):
     done = small_job("done") | {"status": {"conditions": [{"type": "Complete", "status": "True"}]}}
-    found = answers(tmp_path, [quota(JOBS, "3", "3"), done], list(map(small_job, "ab")), ["done"])
+    found = submit_jobs(tmp_path, [quota(JOBS, "3", "3"), done], list(map(small_job, "ab")), ["done"])
     assert [each.starts for each in found] == [True, False]

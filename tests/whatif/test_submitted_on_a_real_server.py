@@ -24,7 +24,7 @@ def nodes():
         yield node(f"n{number}", cpu="32", gpu=gpus, labels=labels, taints=[TAINT] if number < 2 else [])
 
 
-def drawn_job(random, name):
+def random_job(random, name):
     resources = {
         "requests": {"cpu": random.choice(["1", "1", "8", "40"])},
         "limits": {GPU: random.choice([0, 1, 1, 2, 4, 8])},
@@ -67,13 +67,13 @@ def really_starts(real, job):
     return False
 
 
-def test_the_exit_code_of_require_start_is_what_the_cluster_then_does(tmp_path, capsys, monkeypatch):
+def test_require_start_exit_code_matches_whether_the_job_then_starts(tmp_path, capsys, monkeypatch):
     ganger, random, file = Ganger(capsys, monkeypatch), Random(1), tmp_path / "job.json"
     with shared_cluster(tmp_path, controllers="job,garbagecollector") as real, real.kube_scheduler():
         real.create(*nodes())
         config, outcomes = str(real.folder / "admin.kubeconfig"), set()
         for number in range(int(os.environ.get("SUBMITTED_JOBS", "6"))):
-            file.write_text(json.dumps(job := drawn_job(random, f"j{number}")))
+            file.write_text(json.dumps(job := random_job(random, f"j{number}")))
             told = ganger("whatif", "-f", str(file), "--require-start", "--kubeconfig", config)
             outcomes.add(starts := really_starts(real, job))
             assert told.code == (0 if starts else 1), (job, told)

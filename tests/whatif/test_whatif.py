@@ -1,4 +1,4 @@
-"""What a change would have come to: both courses, side by side."""
+"""`whatif` compares the outcomes with and without a change."""
 
 from collections.abc import Callable, Sequence
 from typing import Any
@@ -44,7 +44,7 @@ def live(sqlite_store: Store) -> Live:
     return live.apply(pod("late", cpu="1")).settle()
 
 
-def _ask(
+def _whatif(
     live: Live, *changes: Callable[[Cluster], Sequence[RequestOutcome]], at: str | None = None
 ) -> WhatIf:
     return whatif(
@@ -54,11 +54,11 @@ def _ask(
     )
 
 
-def _courses(found: WhatIf) -> dict[str, tuple[str | None, str | None]]:
-    return {each.entity: (_told(each.without), _told(each.changed)) for each in found.differences}
+def _outcomes(found: WhatIf) -> dict[str, tuple[str | None, str | None]]:
+    return {each.entity: (_describe(each.without), _describe(each.changed)) for each in found.differences}
 
 
-def _told(course: EntityOutcome | None) -> str | None:
+def _describe(course: EntityOutcome | None) -> str | None:
     if course is None:
         return None
     waited = "" if course.waited_us is None else f" {course.waited_us // SECOND}s"
@@ -73,18 +73,18 @@ def _delete_a(fork: Cluster) -> Sequence[RequestOutcome]:
     return fork.delete([(POD, "default/a")])
 
 
-def test_more_room_now(live: Live) -> None:
-    found = _ask(live, _apply(node("n2", cpu="2")))
+def test_adding_a_node_now_schedules_the_waiting_gang(live: Live) -> None:
+    found = _whatif(live, _apply(node("n2", cpu="2")))
 
     assert found.changes == ("Node/n2 created",)
     assert found.recorded is None
-    assert _courses(found) == {"PodGroup/default/g": ("Unschedulable 0/2", "Scheduled 2/2 60s n2 n2")}
+    assert _outcomes(found) == {"PodGroup/default/g": ("Unschedulable 0/2", "Scheduled 2/2 60s n2 n2")}
 
 
-def test_more_room_in_the_past_meets_what_came_later(live: Live) -> None:
-    found = _ask(live, _apply(node("n2", cpu="3")), at="2026-01-01T00:00:05Z")
+def test_adding_a_node_in_the_past_replays_the_later_requests(live: Live) -> None:
+    found = _whatif(live, _apply(node("n2", cpu="3")), at="2026-01-01T00:00:05Z")
 
-    assert _courses(found) == {
+    assert _outcomes(found) == {
         "Pod/default/late": ("Unschedulable 0/1", "Scheduled 1/1 0s n2"),
         "PodGroup/default/g": ("Unschedulable 0/2", "Scheduled 2/2 0s n2 n2"),
     }
@@ -92,11 +92,11 @@ def test_more_room_in_the_past_meets_what_came_later(live: Live) -> None:
     assert (found.recorded.requests, found.recorded.dropped, found.recorded.elsewhere) == (4, 0, ())
 
 
-def test_before_anything_was_there(live: Live) -> None:
-    found = _ask(live, _apply(node("n2", cpu="3")), at="0")
+def test_fork_at_position_zero_replays_the_whole_log_with_the_change(live: Live) -> None:
+    found = _whatif(live, _apply(node("n2", cpu="3")), at="0")
 
     assert found.fork.position == 0
-    assert _courses(found)["PodGroup/default/g"] == ("Unschedulable 0/2", "Scheduled 2/2 0s n1 n2")
+    assert _outcomes(found)["PodGroup/default/g"] == ("Unschedulable 0/2", "Scheduled 2/2 0s n1 n2")
 
 
 @pytest.mark.parametrize(
@@ -106,7 +106,7 @@ def test_before_anything_was_there(live: Live) -> None:
         pytest.param(False, "n1", None, id="the worker decided between them, in the same microsecond"),
     ],
 )
-def test_requests_come_again_where_they_stood_between_attempts(
+def test_replay_preserves_order_of_requests_and_scheduling_attempts(
     sqlite_store: Store, away: bool, node_of_a: str | None, node_of_vip: str | None
 ) -> None:
     live = Live(sqlite_store)
@@ -120,38 +120,38 @@ def test_requests_come_again_where_they_stood_between_attempts(
     assert live.cluster.state.pods["default/a"].node == node_of_a
     assert live.cluster.state.pods["default/vip"].node == node_of_vip
 
-    found = _ask(live, at="2")
+    found = _whatif(live, at="2")
 
     assert found.same
     assert found.recorded is not None
     assert (found.recorded.requests, found.recorded.elsewhere) == (2, ())
 
 
-def test_a_gang_that_is_just_being_bound_is_whole_in_the_fork(sqlite_store: Store) -> None:
+def test_fork_point_inside_a_gang_binding_moves_to_its_last_binding(sqlite_store: Store) -> None:
     live = Live(sqlite_store)
     live.apply(node("n1", cpu="2"), group("g", 2), *(pod(f"g-{n}", cpu="1", group="g") for n in range(2)))
     live.wait(1).apply(pod("later", cpu="1")).wait(1)
     log = live.cluster.log
     first, last = (each.position for each in log.read() if each.type == "PodBound")
 
-    found = _ask(live, at=str(first))
+    found = _whatif(live, at=str(first))
 
     assert found.fork.position == last
     assert found.recorded is not None
     assert found.recorded.elsewhere == ()
 
 
-def test_something_deleted(live: Live) -> None:
-    assert _courses(_ask(live, _delete_a)) == {
+def test_deleting_a_running_pod_schedules_the_waiting_gang(live: Live) -> None:
+    assert _outcomes(_whatif(live, _delete_a)) == {
         "Pod/default/a": ("Scheduled 1/1 n1", "Deleted 0/0"),
         "PodGroup/default/g": ("Unschedulable 0/2", "Scheduled 2/2 60s n1 n1"),
     }
 
 
-def test_a_preemptor(live: Live) -> None:
-    found = _ask(live, _apply(pod("vip", cpu="2", priorityClassName="high")))
+def test_adding_a_high_priority_pod_reports_its_preemption_victim(live: Live) -> None:
+    found = _whatif(live, _apply(pod("vip", cpu="2", priorityClassName="high")))
 
-    assert _courses(found)["Pod/default/vip"] == (None, "Scheduled 1/1 30s n1")
+    assert _outcomes(found)["Pod/default/vip"] == (None, "Scheduled 1/1 30s n1")
     (evicted,) = (each.changed for each in found.differences if each.entity == "Pod/default/a")
     assert evicted is not None
     assert evicted.evicted == (
@@ -159,7 +159,7 @@ def test_a_preemptor(live: Live) -> None:
     )
 
 
-def _running(store: Store) -> Live:
+def _running_cluster(store: Store) -> Live:
     """Three nodes, and on the first a member of each kind of group, a single Pod and one that has ended."""
     live = Live(store, "running")
     live.apply(*(node(f"n{number}") for number in (1, 2, 3)))
@@ -202,10 +202,10 @@ def _running(store: Store) -> Live:
     ],
 )
 @pytest.mark.parametrize("span", [None, 5 * SECOND], ids=["to the end", "before the Pods have ended"])
-def test_a_node_is_deleted_with_pods_on_it(
+def test_deleting_a_node_reports_orphaned_pods_and_groups_below_minimum(
     sqlite_store: Store, gone: list[str], courses: dict[str, str], below: list[str], span: int | None
 ) -> None:
-    live = _running(sqlite_store).settle()
+    live = _running_cluster(sqlite_store).settle()
     found = whatif(live.cluster, lambda fork: fork.delete([(NODE, name) for name in gone]), span_us=span)
 
     assert not found.same
@@ -215,14 +215,14 @@ def test_a_node_is_deleted_with_pods_on_it(
     orphaned = [each for course in changed.values() if course is not None for each in course.orphaned]
     assert {(each.node, each.ended) for each in orphaned} == {(name, ended) for name in gone}
     if span is None:
-        assert {entity: _told(course) for entity, course in changed.items()} == courses
+        assert {entity: _describe(course) for entity, course in changed.items()} == courses
         names = [each.group.rpartition("/")[2] for each in found.below_minimum]
         counts = [f"{each.left}/{each.members}" for each in found.below_minimum]
         assert [" ".join(each) for each in zip(names, counts, strict=True)] == below
 
 
-def test_a_node_is_replaced_at_once(sqlite_store: Store) -> None:
-    live = _running(sqlite_store).settle()
+def test_deleting_and_recreating_a_node_at_once_makes_no_difference(sqlite_store: Store) -> None:
+    live = _running_cluster(sqlite_store).settle()
 
     def replace(fork: Cluster) -> Sequence[RequestOutcome]:
         return [*fork.delete([(NODE, "n1")]), *fork.apply([node("n1")])]
@@ -230,13 +230,12 @@ def test_a_node_is_replaced_at_once(sqlite_store: Store) -> None:
     assert whatif(live.cluster, replace).same
 
 
-def test_a_node_went_before(sqlite_store: Store) -> None:
-    """What becomes of its Pods is no consequence of the change."""
-    live = _running(sqlite_store).settle().delete("Node/n1")
-    assert _ask(live, _apply(node("n4"))).same
+def test_pods_of_a_node_deleted_before_the_fork_are_no_difference(sqlite_store: Store) -> None:
+    live = _running_cluster(sqlite_store).settle().delete("Node/n1")
+    assert _whatif(live, _apply(node("n4"))).same
 
 
-def test_a_gang_has_done_its_work_sooner(sqlite_store: Store) -> None:
+def test_gang_that_finishes_earlier_is_not_reported_below_minimum(sqlite_store: Store) -> None:
     """Its Pods have ended, and none is missing."""
     live = Live(sqlite_store, "work")
     short = {"ganger.dev/run-seconds": "60"}
@@ -245,7 +244,7 @@ def test_a_gang_has_done_its_work_sooner(sqlite_store: Store) -> None:
 
     found = whatif(live.cluster, _apply(node("n2", cpu="1")), span_us=100 * SECOND)
 
-    assert _courses(found) == {"PodGroup/default/g": ("Scheduled 1/1 59s n1", "Scheduled 0/0 2s n2")}
+    assert _outcomes(found) == {"PodGroup/default/g": ("Scheduled 1/1 59s n1", "Scheduled 0/0 2s n2")}
     assert found.below_minimum == ()
 
 
@@ -262,65 +261,64 @@ def test_a_gang_has_done_its_work_sooner(sqlite_store: Store) -> None:
         pytest.param({"taints": [{"key": "old", "effect": "NoExecute"}]}, [], id="a taint that was there"),
     ],
 )
-def test_a_node_is_kept_from_new_pods(
+def test_cordon_or_taint_moves_no_pod_but_reports_no_execute_evictions(
     sqlite_store: Store, changes: dict[str, Any], evictions: list[tuple[str, str, tuple[str, ...]]]
 ) -> None:
-    """No Pod leaves it; what Kubernetes would do besides is said, so that the answer is no all-clear."""
     live = Live(sqlite_store, "kept")
     live.apply(node("n1", taints=[{"key": "old", "effect": "NoExecute"}]), pod("a", node="n1"))
     live.apply(pod("b", node="n1", tolerations=[{"operator": "Exists"}])).settle()
 
-    found = _ask(live, _apply(node("n1", **changes)))
+    found = _whatif(live, _apply(node("n1", **changes)))
 
     assert found.differences == ()
     assert [(each.node, each.taint, each.pods) for each in found.taint_evictions] == evictions
     assert found.same is not bool(evictions)
 
 
-def test_another_configuration(live: Live) -> None:
+def test_changed_scheduler_configuration_is_listed_and_affects_the_gang(live: Live) -> None:
     document = {
         "apiVersion": "kubescheduler.config.k8s.io/v1",
         "kind": "KubeSchedulerConfiguration",
         "profiles": [{"plugins": {"filter": {"disabled": [{"name": "NodeResourcesFit"}]}}}],
     }
-    found = _ask(live, lambda fork: [fork.configure(document)], _apply(node("n2", cpu="1m")))
+    found = _whatif(live, lambda fork: [fork.configure(document)], _apply(node("n2", cpu="1m")))
 
     assert found.changes == ("KubeSchedulerConfiguration configured", "Node/n2 created")
-    assert "PodGroup/default/g" in _courses(found)
+    assert "PodGroup/default/g" in _outcomes(found)
 
 
-def test_another_policy(sqlite_store: Store) -> None:
+def test_switching_to_policy_gpu_schedules_the_large_pod(sqlite_store: Store) -> None:
     live = Live(sqlite_store).apply(node("n1", cpu="8", gpu=8), node("n2", cpu="8", gpu=8)).wait(1)
     at = str(live.position)
     live.apply(pod("a", cpu="1", gpu=1), pod("b", cpu="1", gpu=1)).wait(1).apply(pod("big", gpu=8)).settle()
-    found = _ask(live, lambda fork: [fork.configure(configuration(ganger={"policy": "gpu"}))], at=at)
+    found = _whatif(live, lambda fork: [fork.configure(configuration(ganger={"policy": "gpu"}))], at=at)
 
-    without, changed = _courses(found)["Pod/default/big"]
+    without, changed = _outcomes(found)["Pod/default/big"]
     assert (str(without).split()[0], changed) == ("Unschedulable", "Scheduled 1/1 0s n2")
 
 
-def test_a_request_about_what_is_gone_is_dropped(live: Live) -> None:
+def test_replay_drops_requests_for_an_object_deleted_in_the_fork(live: Live) -> None:
     at = str(live.position)
     live.apply(pod("a", cpu="2", annotations={"note": "b"})).delete("Pod/default/a", grace=0)
-    found = _ask(live, lambda fork: fork.delete([(POD, "default/a")], grace=0), at=at)
+    found = _whatif(live, lambda fork: fork.delete([(POD, "default/a")], grace=0), at=at)
 
     assert found.recorded is not None
     assert (found.recorded.requests, found.recorded.dropped) == (2, 2)
 
 
-def test_who_waits_in_the_fork_is_deleted_at_once(live: Live) -> None:
+def test_pod_deleted_later_in_the_log_is_no_difference_if_its_node_is_removed(live: Live) -> None:
     at = str(live.position)
     live.delete("Pod/default/a").settle()
-    found = _ask(live, lambda fork: fork.delete([(NODE, "n1")]), at=at)
+    found = _whatif(live, lambda fork: fork.delete([(NODE, "n1")]), at=at)
 
-    assert "Pod/default/a" not in _courses(found)
-
-
-def test_a_change_without_effect(live: Live) -> None:
-    assert _ask(live, _apply(node("n2", cpu="100m"))).same
+    assert "Pod/default/a" not in _outcomes(found)
 
 
-def test_so_long_and_no_longer(live: Live) -> None:
+def test_adding_a_node_too_small_for_any_pod_makes_no_difference(live: Live) -> None:
+    assert _whatif(live, _apply(node("n2", cpu="100m"))).same
+
+
+def test_simulation_stops_at_the_end_of_the_given_time_span(live: Live) -> None:
     manifests = [node("n2", cpu="2"), pod("gone", cpu="500m", annotations={"ganger.dev/run-seconds": "90"})]
     found = whatif(live.cluster, lambda fork: fork.apply(manifests), span_us=30 * SECOND)
 
@@ -328,7 +326,7 @@ def test_so_long_and_no_longer(live: Live) -> None:
     assert found.until == "2026-01-01T00:01:40.000000Z"
 
 
-def test_cut_off(live: Live) -> None:
+def test_result_is_incomplete_when_the_deadline_expires(live: Live) -> None:
     found = whatif(live.cluster, lambda fork: fork.apply([node("n2", cpu="2")]), deadline_s=0)
 
     assert not found.complete
@@ -343,22 +341,22 @@ def test_cut_off(live: Live) -> None:
         pytest.param(lambda fork: fork.apply([node("N")]), Invalid, id="apply what is wrong"),
     ],
 )
-def test_a_change_that_is_refused(
+def test_invalid_change_or_deletion_of_missing_object_raises(
     live: Live, change: Callable[[Cluster], Sequence[RequestOutcome]], refusal: type[Exception]
 ) -> None:
     with pytest.raises(refusal):
         whatif(live.cluster, change)
 
 
-def test_the_future(live: Live) -> None:
+def test_fork_at_a_position_beyond_the_log_raises_expired(live: Live) -> None:
     with pytest.raises(Expired):
         whatif(live.cluster, lambda _: [], at=Moment(live.position + 1, VIRTUAL_START_US))
 
 
-def test_the_log_stays_as_it_is(live: Live) -> None:
+def test_whatif_does_not_modify_the_original_log(live: Live) -> None:
     before = live.cluster.log.head()
 
-    found = _ask(live, _delete_a, at="2026-01-01T00:00:10Z")
+    found = _whatif(live, _delete_a, at="2026-01-01T00:00:10Z")
 
     assert not found.same
     assert live.cluster.log.head() == before
@@ -367,7 +365,7 @@ def test_the_log_stays_as_it_is(live: Live) -> None:
 
 
 @pytest.mark.parametrize("at", ["0", "5", None], ids=["the beginning", "the past", "now"])
-def test_a_fork_that_is_kept_is_a_cluster(live: Live, at: str | None) -> None:
+def test_saved_fork_opens_as_a_valid_and_writable_cluster(live: Live, at: str | None) -> None:
     before = live.cluster.log.head()
     moment = None if at is None else resolve_moment(live.cluster, at)
 
@@ -382,7 +380,7 @@ def test_a_fork_that_is_kept_is_a_cluster(live: Live, at: str | None) -> None:
     assert kept.apply([pod("more")])[0].change == "created"
 
 
-def test_a_fork_of_a_fork(live: Live) -> None:
+def test_saved_fork_can_be_forked_and_saved_again(live: Live) -> None:
     whatif(live.cluster, lambda fork: fork.apply([node("n2", cpu="3")]), save="kept")
     kept = Cluster.open(live.cluster.log.store, "kept", clock=live.clock)
 
@@ -392,12 +390,12 @@ def test_a_fork_of_a_fork(live: Live) -> None:
     verify_log(Cluster.open(live.cluster.log.store, "again", clock=live.clock).log, deep=True)
 
 
-def test_a_fork_is_not_kept_over_another_cluster(live: Live) -> None:
+def test_saving_a_fork_over_an_existing_cluster_is_rejected(live: Live) -> None:
     with pytest.raises(StreamNotEmpty):
         whatif(live.cluster, lambda _: [], save="default")
 
 
-def test_a_parent_that_was_changed_is_found_out(live: Live) -> None:
+def test_verify_detects_hash_mismatch_between_fork_and_parent(live: Live) -> None:
     whatif(live.cluster, lambda _: [], save="kept")
     with live.cluster.log.store.writing() as connection:
         connection.execute(update(origins).values(hash=bytes(32)))

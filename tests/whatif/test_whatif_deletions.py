@@ -1,4 +1,4 @@
-"""A job that `whatif` deletes gives back all that it holds."""
+"""A job that `whatif` deletes frees all capacity and quota that it uses."""
 
 import json
 
@@ -35,21 +35,21 @@ def whatif(tmp_path, capsys, monkeypatch):
         pytest.param(_under_a_quota(), "job/team/old", id="a ResourceQuota"),
     ],
 )
-def test_the_job_that_waits_for_it_starts(whatif, objects, deleted):
+def test_deleting_a_job_starts_the_job_waiting_for_its_nodes_or_quota(whatif, objects, deleted):
     jobs = json.loads(whatif(objects, "--delete", deleted, "-o", "json").out)["jobs"]
     started = [each["job"] for each in jobs if each["effect"] == "starts"]
     assert len(started) == 1, jobs
     assert any(name in started[0] for name in ("tune", "train"))
 
 
-def test_a_namespace_goes_with_its_jobs(whatif):
+def test_deleting_a_namespace_stops_all_its_jobs(whatif):
     told = json.loads(whatif(report("two-half-started"), "--delete", "ns/team-bh", "-o", "json").out)
     assert {each["job"]: each["effect"] for each in told["jobs"]} == {
         f"Job/team-bh/{name}": "stops" for name in ("rival", "tune")
     }
 
 
-def test_a_group_that_two_jobs_share_goes_once_with_their_namespace(whatif):
+def test_deleting_a_namespace_lists_pod_group_shared_by_two_jobs_once(whatif):
     jobs = [job(spec_of(), 1, name=name) for name in "ab"]
     pods = [pod(f"{each['metadata']['name']}-0", each) for each in jobs]
     for each in pods:
@@ -65,7 +65,7 @@ def test_a_group_that_two_jobs_share_goes_once_with_their_namespace(whatif):
     assert [(each["job"], each["effect"]) for each in told["jobs"]] == [("PodGroup/team/both", "stops")]
 
 
-def test_a_job_that_does_not_exist_is_an_error_with_similar_names(whatif):
+def test_deleting_an_unknown_job_exits_2_and_suggests_similar_names(whatif):
     code, out, err = whatif(_under_a_quota(), "--delete", "job/olt", "-n", "team")
     assert (code, out) == (2, "")
     assert err.endswith("similar: job/old\n")

@@ -19,33 +19,33 @@ from support.objects.build import VIRTUAL_START_US, Manifest, composite, group, 
 from support.running.advising import Advising, bound, refused
 
 
-def _with(manifest: Manifest, **metadata: Any) -> Manifest:
+def _with_meta(manifest: Manifest, **metadata: Any) -> Manifest:
     return {**manifest, "metadata": {**manifest["metadata"], **metadata}}
 
 
-def _of_job(name: str, uid: str = "first", job: str = "job", cpu: str = "8", **fields: Any) -> Manifest:
+def _job_pod(name: str, uid: str = "first", job: str = "job", cpu: str = "8", **fields: Any) -> Manifest:
     owner = {"kind": "Job", "name": job, "uid": job, "controller": True}
     finalizers = ["batch.kubernetes.io/job-tracking"]
-    return _with(pod(name, cpu=cpu, **fields), uid=uid, ownerReferences=[owner], finalizers=finalizers)
+    return _with_meta(pod(name, cpu=cpu, **fields), uid=uid, ownerReferences=[owner], finalizers=finalizers)
 
 
 def _in_phase(manifest: Manifest, phase: str) -> Manifest:
     return {**bound(manifest, "n1"), "status": {"phase": phase}}
 
 
-def _nothing(_: Cluster) -> list[RequestOutcome]:
+def _no_change(_: Cluster) -> list[RequestOutcome]:
     return []
 
 
-def _more(fork: Cluster) -> list[RequestOutcome]:
+def _add_node(fork: Cluster) -> list[RequestOutcome]:
     return fork.apply([node("extra")])
 
 
-def _fewer(fork: Cluster) -> list[RequestOutcome]:
+def _drop_node(fork: Cluster) -> list[RequestOutcome]:
     return fork.delete([(NODE, "n1")])
 
 
-class Night(Advising):
+class Record(Advising):
     """A record of the node `n1`. Times are in seconds after its first list, where forks begin."""
 
     def __init__(self, store: Store, *listed: Manifest) -> None:
@@ -64,7 +64,7 @@ class Night(Advising):
         """It takes five seconds to shut down."""
         condition = {"type": "DisruptionTarget", "status": "True", "reason": reason}
         ends = rfc3339(VIRTUAL_START_US + (second + 30) * SECOND)
-        victim = _with(bound(victim, "n1"), deletionTimestamp=ends, deletionGracePeriodSeconds=30)
+        victim = _with_meta(bound(victim, "n1"), deletionTimestamp=ends, deletionGracePeriodSeconds=30)
         self.at(second, {**victim, "status": {"phase": "Running", "conditions": [condition]}})
         self.at(second + 5, _in_phase(victim, "Failed"))
         self.at(second + 5, victim, change="DELETED")
@@ -83,19 +83,19 @@ class Night(Advising):
         return " ".join(render_whatif(whatif(self.cluster, change, at=self.begin)).plain.split())
 
 
-ETL, BOSS = _of_job("etl"), pod("boss", cpu="8", priority=100)
+ETL, BOSS = _job_pod("etl"), pod("boss", cpu="8", priority=100)
 
 
-def _preempted(store: Store, victim: Manifest, *listed: Manifest) -> Night:
-    night = Night(store, *listed, _in_phase(victim, "Running"))
+def _preempted(store: Store, victim: Manifest, *listed: Manifest) -> Record:
+    night = Record(store, *listed, _in_phase(victim, "Running"))
     night.at(10, BOSS)
     night.evict(10, victim)
     night.at(15, bound(BOSS, "n1"))
     return night
 
 
-def test_a_node_saves_the_victim(sqlite_store: Store) -> None:
-    text = _preempted(sqlite_store, ETL).text(_more)
+def test_extra_node_prevents_the_recorded_preemption(sqlite_store: Store) -> None:
+    text = _preempted(sqlite_store, ETL).text(_add_node)
     assert text.startswith("2 of 2 jobs affected: 1 is not preempted, ")
     assert "boss Scheduled after 5s, on n1 Scheduled immediately, on extra" in text
     assert "Job/default/job 1 Pod Deleted, 1 preempted by Pod/default/boss 1 Pod Scheduled, on n1" in text
@@ -104,87 +104,91 @@ def test_a_node_saves_the_victim(sqlite_store: Store) -> None:
 
 
 @pytest.mark.parametrize("name", ["etl", "etl-again"])
-def test_a_replacement_is_created_only_if_it_is_needed(sqlite_store: Store, name: str) -> None:
-    night, again = _preempted(sqlite_store, ETL), _of_job(name, "second")
-    night.at(16, _of_job("other", "third", job="other", cpu="9"), again)
+def test_replacement_pod_is_created_only_if_the_fork_preempts_the_original(
+    sqlite_store: Store, name: str
+) -> None:
+    night, again = _preempted(sqlite_store, ETL), _job_pod(name, "second")
+    night.at(16, _job_pod("other", "third", job="other", cpu="9"), again)
     night.run(BOSS, 17, 50)
     night.run(again, 50, 150)
     rest = {"boss": "Succeeded", "other": "Pending"}
-    assert night.fork(_nothing, 149) == {name: "Running", **rest}
-    assert night.fork(_more, 99) == {"etl": "Running", **rest}
-    assert night.fork(_more, 100) == night.fork(_more, 999) == {"etl": "Succeeded", **rest}
+    assert night.fork(_no_change, 149) == {name: "Running", **rest}
+    assert night.fork(_add_node, 99) == {"etl": "Running", **rest}
+    assert night.fork(_add_node, 100) == night.fork(_add_node, 999) == {"etl": "Succeeded", **rest}
 
 
-def test_the_newest_replacement_comes_when_the_fork_preempts_later(sqlite_store: Store) -> None:
-    night, second = _preempted(sqlite_store, ETL), _of_job("second", "2")
+def test_later_preemption_in_fork_creates_newest_recorded_replacement_pod(sqlite_store: Store) -> None:
+    night, second = _preempted(sqlite_store, ETL), _job_pod("second", "2")
     night.at(16, second)
     night.evict(20, second)
-    night.at(30, _of_job("third", "3", gates=["quota"]))
-    night.at(31, _of_job("third", "3"))
+    night.at(30, _job_pod("third", "3", gates=["quota"]))
+    night.at(31, _job_pod("third", "3"))
     night.at(40, pod("chief", cpu="8", priority=100))
     night.at(60, node("n2"))
-    assert night.fork(_more, 39).keys() == {"etl", "boss"}
-    assert night.fork(_more, 70) == dict.fromkeys(("boss", "chief", "third"), "Running")
+    assert night.fork(_add_node, 39).keys() == {"etl", "boss"}
+    assert night.fork(_add_node, 70) == dict.fromkeys(("boss", "chief", "third"), "Running")
 
 
-def test_a_group_stays_for_its_spared_pod(sqlite_store: Store) -> None:
+def test_pod_group_is_not_deleted_while_its_unpreempted_pod_runs_in_fork(sqlite_store: Store) -> None:
     gang = group("g", min_count=1)
-    night = _preempted(sqlite_store, _of_job("etl", group="g"), gang)
+    night = _preempted(sqlite_store, _job_pod("etl", group="g"), gang)
     night.at(20, gang, change="DELETED")
-    assert night.fork(_nothing, 99).keys() == {"boss"}
-    assert night.fork(_more, 99).keys() == {"boss", "etl", "g"}
+    assert night.fork(_no_change, 99).keys() == {"boss"}
+    assert night.fork(_add_node, 99).keys() == {"boss", "etl", "g"}
 
 
-def test_a_spared_pod_ends_as_the_rest_of_its_group(sqlite_store: Store) -> None:
+def test_pod_not_preempted_in_fork_ends_like_the_rest_of_its_group(sqlite_store: Store) -> None:
     gang, peer = group("g", min_count=1), pod("peer", group="g", node="n1")
-    night = _preempted(sqlite_store, _of_job("etl", group="g"), gang, peer)
+    night = _preempted(sqlite_store, _job_pod("etl", group="g"), gang, peer)
     night.run(peer, 20, 50)
     night.at(60, gang, change="DELETED")
-    assert night.fork(_more, 60) == {"boss": "Running", "etl": "Succeeded", "peer": "Succeeded"}
+    assert night.fork(_add_node, 60) == {"boss": "Running", "etl": "Succeeded", "peer": "Succeeded"}
 
 
-def test_a_cancelled_gang_leaves_no_pod_behind(sqlite_store: Store) -> None:
+def test_recorded_deletion_of_failed_gang_removes_all_its_pods_in_fork(sqlite_store: Store) -> None:
     job = [pod("a", group="g"), pod("b", group="g"), group("g", min_count=2)]
-    night = Night(sqlite_store, *job)
+    night = Record(sqlite_store, *job)
     night.run(job[0], 1, 10, "Failed")
     night.at(20, *job, change="DELETED")
-    assert night.fork(_fewer, 20) == {}
+    assert night.fork(_drop_node, 20) == {}
 
 
-def test_other_deletions_are_repeated_at_their_time(sqlite_store: Store) -> None:
-    night = Night(sqlite_store, ETL)
+def test_eviction_api_deletions_are_replayed_at_their_recorded_time(sqlite_store: Store) -> None:
+    night = Record(sqlite_store, ETL)
     night.evict(10, ETL, "EvictionByEvictionAPI")
-    assert [night.fork(_nothing, second) for second in (14, 15)] == [{"etl": "Running"}, {}]
-    assert [night.fork(_fewer, second) for second in (9, 10)] == [{"etl": "Pending"}, {}]
+    assert [night.fork(_no_change, second) for second in (14, 15)] == [{"etl": "Running"}, {}]
+    assert [night.fork(_drop_node, second) for second in (9, 10)] == [{"etl": "Pending"}, {}]
 
 
 @pytest.mark.parametrize("phase", ["Succeeded", "Failed"])
-def test_a_pod_runs_as_long_as_it_did(sqlite_store: Store, phase: str) -> None:
-    night = Night(sqlite_store, ETL)
+def test_pod_in_fork_runs_for_its_recorded_duration(sqlite_store: Store, phase: str) -> None:
+    night = Record(sqlite_store, ETL)
     night.run(ETL, 50, 70, phase)
     night.at(80, ETL, change="DELETED")
     night.at(100, node("n2"))
-    assert [night.fork(_nothing, second).get("etl") for second in (19, 20, 80)] == ["Running", phase, None]
-    assert [night.fork(_fewer, second).get("etl") for second in (99, 119, 120)] == [
+    assert [night.fork(_no_change, second).get("etl") for second in (19, 20, 80)] == ["Running", phase, None]
+    assert [night.fork(_drop_node, second).get("etl") for second in (99, 119, 120)] == [
         "Pending",
         "Running",
         None,
     ]
 
 
-def test_a_pod_waits_while_its_name_is_taken(sqlite_store: Store) -> None:
-    night, again = Night(sqlite_store, ETL), _of_job("etl", "second")
+def test_recreated_pod_waits_until_its_namesake_ends_in_the_fork(sqlite_store: Store) -> None:
+    night, again = Record(sqlite_store, ETL), _job_pod("etl", "second")
     night.run(ETL, 0, 20)
     night.at(30, again)
     night.run(again, 30, 35, "Failed")
     night.at(100, node("n2"))
-    assert [night.fork(_fewer, second)["etl"] for second in (124, 125)] == ["Running", "Failed"]
+    assert [night.fork(_drop_node, second)["etl"] for second in (124, 125)] == ["Running", "Failed"]
 
 
 @pytest.mark.parametrize(
     "job",
     [
-        pytest.param([pod("a", group="g"), _with(group("g", min_count=1), finalizers=["a.b/c"])], id="gang"),
+        pytest.param(
+            [pod("a", group="g"), _with_meta(group("g", min_count=1), finalizers=["a.b/c"])], id="gang"
+        ),
         pytest.param(
             [
                 pod("a", group="g"),
@@ -202,46 +206,46 @@ def test_a_pod_waits_while_its_name_is_taken(sqlite_store: Store) -> None:
         ),
     ],
 )
-def test_a_job_which_starts_late_is_cleaned_up_after_its_end(
+def test_job_that_starts_late_in_fork_is_deleted_only_after_it_ends(
     sqlite_store: Store, job: list[Manifest]
 ) -> None:
-    night = Night(sqlite_store, *reversed(job))
+    night = Record(sqlite_store, *reversed(job))
     night.run(job[0], 0, 20)
     night.at(30, *job, change="DELETED")
     night.at(100, node("n2"))
-    assert night.fork(_fewer, 119)["a"] == "Running"
-    assert night.fork(_fewer, 120) == night.fork(_nothing, 30) == {}
-    assert "1 of 1 jobs affected" in night.text(_fewer)
+    assert night.fork(_drop_node, 119)["a"] == "Running"
+    assert night.fork(_drop_node, 120) == night.fork(_no_change, 30) == {}
+    assert "1 of 1 jobs affected" in night.text(_drop_node)
 
 
 def test_a_group_can_be_created_again_while_the_fork_still_has_it(sqlite_store: Store) -> None:
     gang, member = group("g", min_count=1), pod("a", group="g")
-    night = Night(sqlite_store, gang, member)
+    night = Record(sqlite_store, gang, member)
     night.run(member, 0, 20)
-    night.at(30, _with(gang, uid="second"), node("n2"))
-    assert night.fork(_fewer, 99) == {"a": "Succeeded", "g": "exists"}
+    night.at(30, _with_meta(gang, uid="second"), node("n2"))
+    assert night.fork(_drop_node, 99) == {"a": "Succeeded", "g": "exists"}
 
 
-def test_a_node_with_a_finalizer_goes(sqlite_store: Store) -> None:
-    scaled = _with(node("n2"), finalizers=["karpenter.sh/termination"])
-    night = Night(sqlite_store, scaled)
+def test_recorded_node_deletion_is_replayed_despite_a_finalizer(sqlite_store: Store) -> None:
+    scaled = _with_meta(node("n2"), finalizers=["karpenter.sh/termination"])
+    night = Record(sqlite_store, scaled)
     night.at(10, scaled, change="DELETED")
     night.at(20, ETL)
-    assert night.fork(_fewer, 30) == {"etl": "Pending"}
+    assert night.fork(_drop_node, 30) == {"etl": "Pending"}
 
 
 def test_a_pod_without_a_node_on_both_sides_is_no_difference(sqlite_store: Store) -> None:
     waits = pod("waits", cpu="8")
-    night = Night(sqlite_store, waits)
+    night = Record(sqlite_store, waits)
     night.at(10, BOSS, refused(waits))
     night.at(99, bound(BOSS, "n1"), refused(waits, "still no room"))
-    assert night.fork(_nothing, 99) == {"boss": "Running"}
-    assert "differs" not in night.text(_more)
+    assert night.fork(_no_change, 99) == {"boss": "Running"}
+    assert "differs" not in night.text(_add_node)
 
 
-def test_tried_help_schedules_in_both_forks_and_keeps_the_run_time(sqlite_store: Store) -> None:
+def test_simulated_priority_remedy_shortens_wait_and_pod_ends_in_both_forks(sqlite_store: Store) -> None:
     first, train = pod("first", cpu="8", node="n1"), pod("train", cpu="8")
-    night = Night(sqlite_store, first, refused(train))
+    night = Record(sqlite_store, first, refused(train))
     night.run(first, 1, 100)
     night.run(train, 100, 120)
     night.at(500, node("n2"))
@@ -254,24 +258,24 @@ def test_tried_help_schedules_in_both_forks_and_keeps_the_run_time(sqlite_store:
     assert all(each.periods[-1].end for each in courses)
 
 
-def test_a_pod_ends_in_the_changed_fork_while_nothing_is_due_in_the_other(sqlite_store: Store) -> None:
+def test_pod_frees_its_node_on_time_in_changed_fork_while_other_fork_is_idle(sqlite_store: Store) -> None:
     first, train = pod("first", cpu="8", node="n1"), pod("train", cpu="8")
-    night = Night(sqlite_store, first, ETL, train)
+    night = Record(sqlite_store, first, ETL, train)
     night.run(first, 0, 60)
     night.run(ETL, 60, 80)
     night.run(train, 80, 90)
-    assert "train Scheduled after 80s, on n1 Scheduled after 20s, on extra" in night.text(_more)
+    assert "train Scheduled after 80s, on n1 Scheduled after 20s, on extra" in night.text(_add_node)
 
 
-def test_a_replacement_in_an_indexed_job_has_the_index_of_its_victim(sqlite_store: Store) -> None:
+def test_replacement_pod_of_indexed_job_is_matched_to_victim_by_index(sqlite_store: Store) -> None:
     short, long, short_again, long_again = (
-        _of_job(name, name, cpu="4", labels={"batch.kubernetes.io/job-completion-index": name[-1]})
+        _job_pod(name, name, cpu="4", labels={"batch.kubernetes.io/job-completion-index": name[-1]})
         for name in ("a-0", "a-1", "b-0", "b-1")
     )
-    night = Night(sqlite_store, _in_phase(short, "Running"), _in_phase(long, "Running"))
+    night = Record(sqlite_store, _in_phase(short, "Running"), _in_phase(long, "Running"))
     night.evict(1, long)
     night.evict(6, short)
     night.at(12, short_again, long_again)
     night.run(short_again, 20, 50)
     night.run(long_again, 50, 150)
-    assert night.fork(_more, 60) == {"a-0": "Succeeded", "a-1": "Running"}
+    assert night.fork(_add_node, 60) == {"a-0": "Succeeded", "a-1": "Running"}

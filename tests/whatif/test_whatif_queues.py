@@ -114,7 +114,7 @@ def whatif(tmp_path, capsys, monkeypatch):
 @pytest.mark.sampled(every=9)
 @pytest.mark.parametrize("file", ["after", "after-v1beta1"])
 @pytest.mark.parametrize("case", REMEDIES)
-def test_a_recorded_remedy(whatif, case, file):
+def test_predicted_admission_after_remedy_matches_recorded_kueue_outcome(whatif, case, file):
     then = json.loads((NAMED / case / "truth.json").read_text())["remedy"]["then"]
     code, out, err = whatif(case, REMEDIES[case], "-o", "json", file=file)
     assert code == 1, err
@@ -125,7 +125,7 @@ def test_a_recorded_remedy(whatif, case, file):
     assert told["fits"] or not then["podsRunning"], told["because"]
 
 
-def test_the_text_says_who_starts_and_who_is_preempted(whatif):
+def test_text_output_names_the_admitted_and_the_preempted_job(whatif):
     _, out, _ = whatif("lent-no-reclaim", REMEDIES["lent-no-reclaim"])
     assert "would be preempted by Job n04/train (InCohortReclamation)" in out
     assert (
@@ -133,13 +133,13 @@ def test_the_text_says_who_starts_and_who_is_preempted(whatif):
     )
 
 
-def test_quota_is_not_room(whatif):
+def test_raised_quota_is_reserved_but_job_does_not_fit_without_nodes(whatif):
     _, out, _ = whatif("quota-and-flavor-nodes-short", [gpus("nominalQuota", 16)], "-o", "json")
     assert [(each["reserved"], each["fits"]) for each in json.loads(out)["admissions"]] == [(True, False)]
 
 
 @pytest.mark.parametrize(("pods", "starts"), [(1, True), (2, False)])
-def test_a_new_job_in_a_queue(whatif, pods, starts):
+def test_new_job_in_kueue_starts_only_within_the_available_quota(whatif, pods, starts):
     def job(objects):
         new = edit("Job", "train", "spec", "parallelism", to=pods)(objects)
         return {**new, "metadata": {"name": "new", "namespace": "n05", "labels": {QUEUE: "a"}}}
@@ -155,13 +155,13 @@ def test_a_new_job_in_a_queue(whatif, pods, starts):
         (edit("ClusterQueue", "-a", "apiVersion", to="kueue.x-k8s.io/v2"), "kueue.x-k8s.io/v2"),
     ],
 )
-def test_what_is_not_known_is_named(whatif, change, named):
+def test_unknown_kueue_strategy_or_version_makes_admission_unknown(whatif, change, named):
     _, out, _ = whatif("borrowing-limit", [change], "-o", "json")
     (told,) = json.loads(out)["admissions"]
     assert told["reserved"] is None
     assert named in told["because"]
 
 
-def test_an_invalid_queue_is_refused(whatif):
+def test_cluster_queue_with_invalid_quantity_is_rejected(whatif):
     _, _, err = whatif("borrowing-limit", [gpus("nominalQuota", "many")])
     assert "nominalQuota: Invalid value: 'many': must be a quantity" in err

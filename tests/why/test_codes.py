@@ -24,7 +24,7 @@ def bare_codes(path: Path) -> set[str]:
     return found
 
 
-def test_only_checks_have_bare_codes_and_only_those_without_a_constant():
+def test_finding_code_literals_occur_only_in_checks_and_lack_a_constant():
     wrong = {}
     for folder in ("api", "domain", "ganger", "store"):
         for path in (REPO / folder).rglob("*"):
@@ -35,5 +35,5 @@ def test_only_checks_have_bare_codes_and_only_those_without_a_constant():
     assert wrong == {}
 
 
-def test_each_constant_is_the_code_of_a_check():
+def test_each_code_constant_belongs_to_a_check_or_the_runner():
     assert DECLARED - OF_CHECKS == OF_RUNNER

@@ -49,7 +49,7 @@ def daemon(name):
     return made("Pod", name, "v1", owners, spec=spec("cpu", nodeName="n1"), status={"phase": "Running"})
 
 
-def told(objects):
+def why_text(objects):
     """The findings and remedies of the Job after an hour, as text."""
     with case_of(objects, "Job/team/train") as case:
         found = why_job(case.cluster, case.ref, now=case.now + 3600 * SECOND, budget=SearchBudget(40))
@@ -82,13 +82,13 @@ def affinity(**wanted):
         ({"os": "linux", "pool": "training", "zone": "east-1b"}, "no node with os=linux, ", "remove "),
     ],
 )
-def test_the_label_that_nodes_lack(field, wanted, cause, remedy):
+def test_unmatched_node_label_is_named_with_suggestion_and_tested_remedy(field, wanted, cause, remedy):
     nodes = (
         node(os="linux", pool="training", zone="east-1a"),
         node("n2", os="linux", pool="web", zone="east-1b"),
     )
     wanted = {"os": "linux", **wanted}
-    text = told([*nodes, *job(spec(**{field: affinity(**wanted) if field == "affinity" else wanted}))])
+    text = why_text([*nodes, *job(spec(**{field: affinity(**wanted) if field == "affinity" else wanted}))])
     assert cause in text
     assert any(line.startswith(remedy) and line.endswith("(tested)") for line in text.splitlines())
 
@@ -128,9 +128,9 @@ SHARED = spec("nvidia.com/cores", schedulerName="sharing")
         ),
     ],
 )
-def test_a_sign_of_life_ends_a_guess(objects, guess, sign, fact):
-    assert guess in told(objects)
-    text = told([*objects, *sign])
+def test_evidence_of_scheduler_or_plugin_replaces_guess_that_it_is_absent(objects, guess, sign, fact):
+    assert guess in why_text(objects)
+    text = why_text([*objects, *sign])
     assert fact in text
     assert guess not in text
 
@@ -145,15 +145,15 @@ def test_a_sign_of_life_ends_a_guess(objects, guess, sign, fact):
         ),
     ],
 )
-def test_a_minimum_is_named_where_it_was_set(metadata, field):
+def test_finding_and_remedy_name_field_that_sets_gang_minimum(metadata, field):
     group = made("PodGroup", "g", "scheduling.run.ai/v2alpha2", metadata, spec={"minMember": 4})
     pods = job(spec(schedulerName="kai-scheduler"), annotations={"pod-group-name": "g"})
-    text = told([node(), group, *pods])
+    text = why_text([node(), group, *pods])
     assert f"{field} asks for 4" in text
     assert f"lower {field} from 4 to 1" in text
 
 
-def test_a_subgroup_is_named_as_kai_has_it():
+def test_kai_pod_group_and_subgroup_are_titled_with_kai_names():
     parts = {"subGroups": [{"name": "decode", "minMember": 1}]}
     group = made("PodGroup", "g", "scheduling.run.ai/v2alpha2", spec=parts)
     owner, pod = job(spec(schedulerName="kai-scheduler"), "no room", {"pod-group-name": "g"})

@@ -1,4 +1,4 @@
-"""`why` and `history` over a real log: now, at past positions, and of what is gone."""
+"""`why` and `history` over a real log: now, at past positions, and of deleted objects."""
 
 from collections.abc import Callable
 from typing import Any
@@ -33,7 +33,7 @@ def bound(live: Live) -> Live:
     return live.apply(node("n2", gpu=8)).settle()
 
 
-def test_a_refused_gang(live: Live) -> None:
+def test_why_reports_refused_gang_as_unschedulable_with_its_attempt(live: Live) -> None:
     told = live.why(GANG)
     assert told.verdict is VerdictKind.UNSCHEDULABLE
     assert told.summary.startswith("minCount (2) cannot be satisfied: 1 scheduled, 0 remaining")
@@ -43,7 +43,7 @@ def test_a_refused_gang(live: Live) -> None:
     assert told.at.position == live.position == 5
 
 
-def test_what_bound_it(bound: Live) -> None:
+def test_why_of_bound_gang_and_member_gives_attempt_that_bound_them(bound: Live) -> None:
     told, member = bound.why(GANG), bound.why(POD)
     assert told.verdict is member.verdict is VerdictKind.SCHEDULED
     assert told.attempt is not None
@@ -66,7 +66,7 @@ def test_what_bound_it(bound: Live) -> None:
         pytest.param(9, VerdictKind.SCHEDULED, None, 2, id="bound"),
     ],
 )
-def test_at_any_past_position(
+def test_why_at_past_log_position_gives_verdict_of_that_time(
     bound: Live, position: int, verdict: VerdictKind, lane: str | None, created: int
 ) -> None:
     told = bound.why(GANG, at=position)
@@ -75,14 +75,14 @@ def test_at_any_past_position(
     assert told.quorum.created == created
 
 
-def test_the_past_does_not_change(live: Live) -> None:
+def test_why_at_past_position_is_unaffected_by_later_events(live: Live) -> None:
     position = live.position
     before = live.why(GANG, at=position)
     live.apply(node("n2", gpu=8)).settle().delete("Node/n1")
     assert live.why(GANG, at=position) == before
 
 
-def test_a_deleted_pod(bound: Live) -> None:
+def test_why_of_deleted_pod_gives_deletion_time_and_previous_verdict(bound: Live) -> None:
     before = bound.wait(60).why(POD)
     bound.delete(POD).wait(60)
     told = bound.why(POD)
@@ -104,7 +104,7 @@ def test_a_deleted_group_keeps_its_last_attempt(bound: Live) -> None:
     assert (told.before.verdict, told.before.at.position) == (VerdictKind.SCHEDULED, 9)
 
 
-def test_a_refused_group_that_was_deleted(live: Live) -> None:
+def test_why_of_deleted_refused_group_includes_its_last_refusal(live: Live) -> None:
     refused = live.why(GANG, at=5)
     live.delete(POD, "Pod/default/trainer-1", GANG).settle()
     told = live.why(GANG)
@@ -114,7 +114,7 @@ def test_a_refused_group_that_was_deleted(live: Live) -> None:
     assert told.before == refused
 
 
-def test_an_object_of_the_same_name_is_another_one(bound: Live) -> None:
+def test_recreated_group_does_not_inherit_attempts_of_its_namesake(bound: Live) -> None:
     old = bound.why(GANG)
     bound.delete(GANG, POD, "Pod/default/trainer-1").settle().apply(group("trainer", 3)).settle()
     told = bound.why(GANG)
@@ -122,7 +122,7 @@ def test_an_object_of_the_same_name_is_another_one(bound: Live) -> None:
     assert (told.verdict, told.attempt, told.attempts) == (VerdictKind.GATED, None, 0)
 
 
-def test_an_attempt_that_is_over_does_not_explain_what_came_later(bound: Live) -> None:
+def test_earlier_attempt_is_not_shown_for_gang_with_new_pending_member(bound: Live) -> None:
     told = bound.apply(pod("trainer-2", gpu=8, group="trainer")).why(GANG)
     assert (told.verdict, told.lane, told.attempt) == (VerdictKind.PARTLY_SCHEDULED, "active", None)
 
@@ -133,7 +133,7 @@ def test_a_group_whose_members_were_created_on_nodes_has_no_attempt(sqlite_store
     assert (told.verdict, told.attempt) == (VerdictKind.SCHEDULED, None)
 
 
-def test_a_refusal_that_was_found_before(live: Live) -> None:
+def test_repeated_refusal_reuses_findings_of_earlier_attempt(live: Live) -> None:
     first = live.why(GANG)
     live.apply(node("n1", gpu=8, pods=111)).settle()
     told = live.why(GANG)
@@ -151,21 +151,21 @@ def test_a_refusal_that_was_found_before(live: Live) -> None:
         pytest.param("Node/n9", None, NotFound, 'nodes "n9" not found', id="no such node"),
     ],
 )
-def test_what_never_was(
+def test_why_rejects_unknown_objects_and_future_positions(
     live: Live, subject: str, position: int | None, error: type[Exception], text: str
 ) -> None:
     with pytest.raises(error, match=text):
         live.why(subject, at=position)
 
 
-def test_a_group_that_pods_only_name_never_was(sqlite_store: Store) -> None:
+def test_not_found_error_for_group_names_pod_that_refers_to_it(sqlite_store: Store) -> None:
     live = Live(sqlite_store).apply(*gang(1))
     with pytest.raises(NotFound, match=r'"trainer" not found.*; Pod trainer-0 refers to it and waits$'):
         live.why(GANG)
     assert live.why(POD).lane == "incomplete"
 
 
-def test_what_never_was_may_be_in_another_namespace(sqlite_store: Store) -> None:
+def test_not_found_error_lists_other_namespaces_with_that_name(sqlite_store: Store) -> None:
     live = Live(sqlite_store).apply(*(group("trainer", 2, namespace=name) for name in ("b", "a")), *gang(2))
     with pytest.raises(NotFound, match=r"; 2 Pods \(trainer-0, trainer-1\) refer to it and wait; ") as caught:
         live.why(GANG)
@@ -186,7 +186,7 @@ def test_a_gang_that_runs_on_below_its_minimum_names_its_newest_victim(bound: Li
     assert bound.why(GANG).evicted is None
 
 
-def test_members_on_a_node_that_has_left(bound: Live) -> None:
+def test_deleted_node_of_bound_members_is_marked_gone(bound: Live) -> None:
     bound.delete("Node/n2")
     assert [(each.node, each.gone) for each in bound.why(GANG).bound] == [("n1", False), ("n2", True)]
 
@@ -194,7 +194,7 @@ def test_members_on_a_node_that_has_left(bound: Live) -> None:
 # History
 
 
-def told(live: Live, subject: str) -> list[tuple[int, str]]:
+def summaries_of(live: Live, subject: str) -> list[tuple[int, str]]:
     return [(entry.position, entry.summary) for entry in live.history(subject)]
 
 
@@ -204,8 +204,8 @@ REFUSED = (
 )
 
 
-def test_history_of_a_group(bound: Live) -> None:
-    assert told(bound, GANG) == [
+def test_group_history_lists_creation_attempts_and_member_events(bound: Live) -> None:
+    assert summaries_of(bound, GANG) == [
         (2, "created: gang, minCount 2"),
         (3, "Pod trainer-0 created"),
         (4, "Pod trainer-1 created"),
@@ -220,7 +220,7 @@ def test_history_of_a_group(bound: Live) -> None:
 
 def test_history_of_a_member_has_the_attempts_of_its_group(bound: Live) -> None:
     bound.apply(group("trainer", 3)).apply(pod("trainer-2", gpu=8, group="trainer")).settle()
-    first, late = told(bound, POD), told(bound, "Pod/default/trainer-2")
+    first, late = summaries_of(bound, POD), summaries_of(bound, "Pod/default/trainer-2")
     assert first == [
         (3, "created"),
         (5, f"{REFUSED}; it fits, but its group was not scheduled"),
@@ -231,9 +231,9 @@ def test_history_of_a_member_has_the_attempts_of_its_group(bound: Live) -> None:
     assert [summary[:24] for _, summary in late] == ["created", "attempt 1: Unschedulable"]
 
 
-def test_history_of_a_node(bound: Live) -> None:
+def test_node_history_lists_creation_pod_events_and_deletion(bound: Live) -> None:
     bound.delete(POD).settle().delete("Node/n1")
-    assert [summary for _, summary in told(bound, "Node/n1")] == [
+    assert [summary for _, summary in summaries_of(bound, "Node/n1")] == [
         "created: cpu 8, memory 32Gi, nvidia.com/gpu 8, pods 110",
         "Pod default/trainer-0 bound to n1",
         "Pod default/trainer-0 is Running",
@@ -243,22 +243,22 @@ def test_history_of_a_node(bound: Live) -> None:
     ]
 
 
-def test_history_of_what_is_gone_and_came_again(bound: Live) -> None:
+def test_history_of_recreated_pod_covers_both_lifetimes(bound: Live) -> None:
     bound.delete(POD).settle().apply(*gang(1)).settle()
-    summaries = [summary for _, summary in told(bound, POD)]
+    summaries = [summary for _, summary in summaries_of(bound, POD)]
     assert summaries.count("created") == 2
     assert summaries.count("deleted from n1") == 1
     attempts = [summary for summary in summaries if summary.startswith("attempt")]
     assert [attempt[:10] for attempt in attempts] == ["attempt 1:", "attempt 2:", "attempt 1:"]
 
 
-def test_history_of_what_never_was_is_empty(live: Live) -> None:
+def test_history_of_unknown_object_is_empty(live: Live) -> None:
     assert live.history("Pod/default/no-such") == []
 
 
 @pytest.mark.parametrize("subject", [GANG, POD, "Node/n1"])
 @pytest.mark.parametrize("size", [1, 2, 3, 100])
-def test_pages_make_up_the_whole(bound: Live, subject: str, size: int) -> None:
+def test_history_pages_concatenate_to_full_history(bound: Live, subject: str, size: int) -> None:
     whole = bound.history(subject)
     pages, after = [], 0
     while page := bound.history(subject, after=after, limit=size):
@@ -281,7 +281,7 @@ def test_pages_make_up_the_whole(bound: Live, subject: str, size: int) -> None:
         pytest.param({"since": VIRTUAL_START_US + 1000 * SECOND}, lambda entry: False, id="later"),
     ],
 )
-def test_history_between_two_moments(
+def test_history_filters_entries_by_since_and_until(
     live: Live, bounds: dict[str, int], expected: Callable[[Any], bool]
 ) -> None:
     live.wait(10).apply(node("n2", gpu=8)).settle()
@@ -289,7 +289,7 @@ def test_history_between_two_moments(
     assert live.history(GANG, **bounds) == [entry for entry in whole if expected(entry)]
 
 
-def test_an_entry_says_who_did_it_and_what_led_to_it(bound: Live) -> None:
+def test_history_entry_has_actor_cause_batch_and_subjects(bound: Live) -> None:
     entries = {entry.position: entry for entry in bound.history(GANG)}
     assert (entries[2].actor, entries[2].cause, entries[2].at) == (
         "user",

@@ -32,7 +32,7 @@ def live(sqlite_store: Store) -> Live:
     return Live(sqlite_store)
 
 
-def lean(live: Live) -> None:
+def configure_lean(live: Live) -> None:
     live.cluster.configure(
         {
             "apiVersion": "kubescheduler.config.k8s.io/v1",
@@ -54,18 +54,18 @@ def lean(live: Live) -> None:
         ),
     ],
 )
-def test_whether_the_lean_division_would_start_a_tree(
+def test_why_reports_whether_lean_siblings_setting_would_start_tree(
     live: Live, cores: str, objects: list[Manifest], configured: bool, verdict: VerdictKind, helps: bool
 ) -> None:
     if configured:
-        lean(live)
+        configure_lean(live)
     live.apply(node("n", cpu=cores), *objects).settle()
     told = live.why(TREE)
     assert (told.verdict, told.lean) == (verdict, helps)
     assert [live.why(subject).lean for subject in ("PodGroup/default/a", "Pod/default/b-1")] == [helps] * 2
 
 
-def test_level_1_decides_nothing_again_where_nothing_can_come_of_it(
+def test_levels_0_and_1_do_not_rerun_scheduling_attempt_needlessly(
     live: Live, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     live.apply(node("n", cpu="5"), *EXACT, group("g", 2), pod("g-0", cpu="9", group="g")).settle()
@@ -93,7 +93,7 @@ ENOUGH = [
 
 @pytest.mark.parametrize("level", [1, 2])
 @pytest.mark.parametrize("subject", [TREE, "PodGroup/default/b", "Pod/default/b-2"])
-def test_what_members_beyond_the_minimum_lack(live: Live, subject: str, level: int) -> None:
+def test_why_names_resource_lacking_for_members_beyond_minimum(live: Live, subject: str, level: int) -> None:
     """Their groups were given up with the tree, which places nobody any more: the log does not keep it."""
     live.apply(node("n", cpu="2", labels={"rack": "r"}), node("m", cpu="9"), *ENOUGH).settle()
     live.apply(node("m", cpu="0")).settle()
@@ -110,7 +110,7 @@ def test_what_members_beyond_the_minimum_lack(live: Live, subject: str, level: i
     assert {look.pod for look in told.looks} == looked_at
 
 
-def test_a_level_adds_and_changes_nothing_else(live: Live) -> None:
+def test_higher_levels_only_add_node_and_preemption_details(live: Live) -> None:
     live.apply(node("n", cpu="4"), *GREEDY).settle()
     usual, alike, full = (live.why(TREE, level=level) for level in (1, 2, 3))
     empty: dict[str, Any] = {"looks": (), "preemption": None}
@@ -120,7 +120,7 @@ def test_a_level_adds_and_changes_nothing_else(live: Live) -> None:
 
 
 @pytest.mark.parametrize("level", [2, 3])
-def test_the_past_stays_as_it_was_at_every_level(live: Live, level: int) -> None:
+def test_past_explanation_at_levels_2_and_3_survives_deletions(live: Live, level: int) -> None:
     objects = [node("n", cpu="1", labels={"rack": "r"}), *group_with_pods("g", 2, [1, 1], **rack())]
     position = live.apply(*objects).settle().position
     before = live.why("PodGroup/default/g", at=position, level=level)
@@ -133,7 +133,7 @@ def test_the_past_stays_as_it_was_at_every_level(live: Live, level: int) -> None
     assert (gone.before.looks, gone.before.placements) == (before.looks, before.placements)
 
 
-def test_what_was_second_best(live: Live) -> None:
+def test_level_2_shows_chosen_and_second_best_node_with_scores(live: Live) -> None:
     live.apply(node("n1", cpu="4"), node("n2", cpu="8"), node("n3", cpu="2"), pod("a", cpu="2")).settle()
     (look,) = live.why("Pod/default/a", level=2).looks
     assert look.chosen is not None
@@ -143,13 +143,13 @@ def test_what_was_second_best(live: Live) -> None:
     assert weighted == look.chosen.total > look.second_best.total
 
 
-def test_a_class_that_every_cluster_has(live: Live) -> None:
+def test_why_explains_built_in_priority_class_as_present(live: Live) -> None:
     told = live.why("PriorityClass/system-node-critical")
     assert (told.verdict, told.placed) == (VerdictKind.PRESENT, True)
     assert told.note == "it gives priority 2000001000; every cluster has it"
 
 
-def test_who_preempted_a_pod_and_why_this_one(live: Live) -> None:
+def test_why_of_victim_names_preemptor_and_reason_for_its_choice(live: Live) -> None:
     live.apply(node("n1", gpu=8), node("n2", gpu=8), pod("old", gpu=8)).settle().wait(10)
     live.apply(pod("young", gpu=8)).settle().wait(10)
     high = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "value": 9}

@@ -65,8 +65,8 @@ def agrees(cluster: Cluster, kind: Kind, key: str, told: Explanation) -> bool:
     return True
 
 
-def is_true(look: NodeOverview) -> bool:
-    """Whether what was seen again is what was decided: the best node was taken, or there was none."""
+def chose_best_node(look: NodeOverview) -> bool:
+    """Return whether the repeated attempt took the best node, or no node was feasible."""
     can = [each for each in look.nodes if not each.verdict]
     if look.chosen is None:
         return not can
@@ -76,7 +76,7 @@ def is_true(look: NodeOverview) -> bool:
 
 
 @pytest.mark.parametrize("path", sample(FILES, every=56), ids=lambda path: path.relative_to(TESTS).as_posix())
-def test_everything_in_a_scenario_is_explained(store: Store, path: Path) -> None:
+def test_why_agrees_with_conditions_for_every_object_of_scenario(store: Store, path: Path) -> None:
     scenario = read_scenario(path)
     run_scenario(store, scenario, scenario.name)
     cluster = Cluster.open(store, scenario.name, clock=SystemClock())
@@ -86,7 +86,7 @@ def test_everything_in_a_scenario_is_explained(store: Store, path: Path) -> None
         assert told.note
         assert render_why(told).plain
         deep = why(cluster, kind, key, now=cluster.state.at, level=3)
-        assert [look for look in deep.looks if not is_true(look)] == []
+        assert [look for look in deep.looks if not chose_best_node(look)] == []
         assert all(render_why(deep, level=level).plain for level in (2, 3))
         entries = list(object_history(cluster, kind, key))
         assert all(entry.summary for entry in entries)

@@ -61,12 +61,12 @@ def starts(nodes, size):
         pytest.param(["", "resources", "taints", "taints"], 3, "taints", id="free nodes would not be enough"),
     ],
 )
-def test_the_cause_that_leads(nodes, size, cause):
+def test_expected_cause_leads_when_nodes_fail_for_different_reasons(nodes, size, cause):
     assert leading(nodes, size) == cause
 
 
 @given(st.lists(st.sets(st.sampled_from((*TRAITS, "small")), max_size=2), min_size=1, max_size=6), st.data())
-def test_if_the_removal_of_one_cause_starts_it_then_such_a_cause_leads(nodes, data):
+def test_leading_cause_is_one_whose_removal_starts_the_job(nodes, data):
     """Except for a selector that selects a node which is large enough: its user wants that node."""
     size = sum(not each for each in nodes) + data.draw(st.integers(1, 2))
     enough = {cause for cause in TRAITS if starts([each - {cause} for each in nodes], size)}
@@ -75,19 +75,19 @@ def test_if_the_removal_of_one_cause_starts_it_then_such_a_cause_leads(nodes, da
     assert leading(nodes, size) in (enough or TRAITS)
 
 
-def test_gpus_behind_a_taint():
+def test_taint_is_leading_cause_if_free_gpus_are_on_tainted_nodes():
     told = answer(report("taint"), "Job/team-bi/tune")
     assert codes(told)[0] == ("scheduling.taints", "blocks")
     assert told.findings[0].clauses == ("gpu-a, gpu-b have the taint reserved:NoSchedule",)
 
 
-def test_a_pod_that_selects_a_full_pool_is_not_first_told_to_leave_it():
+def test_first_remedy_for_full_pool_does_not_drop_node_selector():
     told = answer([*cluster("resources", "affinity", "affinity"), *job(1)], "Pod/default/train", forks=50)
     assert codes(told)[0] == ("scheduling.resources", "blocks")
     assert told.would_help[0].kind != "dropConstraint"
 
 
-def test_what_is_free_where_a_pod_affinity_forbids_it_is_not_free_for_the_pod():
+def test_gpus_excluded_by_pod_affinity_count_only_as_free_elsewhere():
     [shape] = answer(report("pod-affinity"), "Job/team-ee/tune").shapes
     gpus = shape.resources[0]
     assert (gpus.free_on_best_node, gpus.free_in_cluster, gpus.free_elsewhere) == ("0", "0", "16")
@@ -103,12 +103,12 @@ def test_an_admitted_workload_is_not_gated():
     assert (told.verdict, told.note) == ("Pending", "its Workload is admitted; it has no Pods")
 
 
-def test_a_node_for_a_rack_is_advised_once():
+def test_too_small_rack_gets_exactly_one_add_node_remedy():
     told = answer(named_case("topology-rack-too-small"), "Job/n32/train", forks=200)
     assert [each.proved for each in told.would_help if each.kind.startswith("addNode")] == [True]
 
 
-def test_plurals():
+def test_plural_handles_words_that_end_in_s():
     assert list(map(plural, ("Endpoints", "DeviceClass", "status"))) == [
         "Endpoints",
         "DeviceClasses",

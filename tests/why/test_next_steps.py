@@ -16,13 +16,13 @@ CODES = sorted({code for stage in Stage for check in checks_of(stage) for code i
 DISK = storage_class("disk", delayed=False)
 
 
-def test_each_step_is_for_a_known_code():
+def test_each_next_step_belongs_to_a_known_finding_code():
     assert set(STEPS) <= set(CODES)
 
 
 @pytest.mark.parametrize("status", [Effect.BLOCKS, Effect.WAITS])
 @pytest.mark.parametrize("tried", [(), (Remedy(kind="addNode", phrase=("add",), remains=("no fit",)),)])
-def test_every_code_gets_an_untested_step(status, tried):
+def test_every_finding_code_gets_one_untested_next_step(status, tried):
     with case_of([NODE, batch_job(), pod("a", batch_job(), "Pending")], ASKED) as case:
         for code in STEPS if tried else CODES:
             bare = Finding(code=code, status=status, summary=(), clauses=(), remedies=tried)
@@ -39,27 +39,27 @@ def test_every_code_gets_an_untested_step(status, tried):
         ("queue.sentElsewhere", "other cluster"),
     ],
 )
-def test_a_doubt_gets_a_place_to_look_and_no_change(code, words):
+def test_finding_with_unknown_status_gets_only_a_diagnostic_step(code, words):
     with case_of([NODE, batch_job(), pod("a", batch_job(), "Pending")], ASKED) as case:
         (found,) = with_next_steps(case, [Finding(code=code, status=Effect.UNKNOWN, summary=(), clauses=())])
     assert [words in "".join(each.phrase) for each in found.remedies] == [True]
 
 
-def test_pod_slots_are_no_step_on_a_node_that_is_too_small():
+def test_freeing_pod_slots_is_not_advised_on_too_small_node():
     full = node("n", cpu="500m", pods=1)
     assert "Pod slots" not in steps(
         full, batch_job(), pod("b", batch_job("old")), pod("a", batch_job(), "Pending")
     )
 
 
-def test_a_free_pod_slot_is_a_step_although_most_nodes_lack_cpu():
+def test_freeing_pod_slots_is_advised_although_most_nodes_lack_cpu():
     nodes = node("n", pods=1), node("a", cpu="100m"), node("b", cpu="100m")
     assert "Pod slots" in steps(
         *nodes, batch_job(), pod("b", batch_job("old")), pod("a", batch_job(), "Pending")
     )
 
 
-def test_a_job_can_need_more_pod_slots_than_are_free():
+def test_freeing_pod_slots_is_advised_if_job_needs_more_than_are_free():
     assert "Pod slots" in steps(node("n", pods=2), batch_job(suspend=True, parallelism=3))
 
 
@@ -98,7 +98,7 @@ def test_an_unbound_claim_gets_the_step_for_its_fault(wanted, known, words, is_s
 
 
 @pytest.mark.parametrize("is_suspended", [False, True])
-def test_a_node_without_pod_slots_gets_both_ways_to_a_slot(is_suspended):
+def test_node_at_pod_limit_gets_advice_to_raise_max_pods_or_free_slots(is_suspended):
     full = NODE | {"status": {"allocatable": {"cpu": "64", "pods": "1"}}}
     job = batch_job(suspend=is_suspended)
     told = steps(full, job, pod("b", batch_job("old")), *([] if is_suspended else [pod("a", job, "Pending")]))

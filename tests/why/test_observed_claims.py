@@ -21,7 +21,7 @@ from ganger.why.question import why
 from ganger.why.waiting.queue import queue_listing_of
 from support.objects import volumes
 from support.objects.claim_users import GPU_NODE, delayed_class, disk_claim, disk_user, gpu_user
-from support.objects.devices import Manifest, claim, holding
+from support.objects.devices import Manifest, allocated, claim
 from support.running.observed import RECORDINGS, Change, added, observed, refused
 
 CLUSTER, THREE_FILES = ("cluster",), ("nodes", "pods", "others")
@@ -63,7 +63,7 @@ def created(manifest: Manifest, second: int = 0, namespace: str = "default") -> 
         ),
     ],
 )
-def test_an_answer_needs_each_of_its_kinds(
+def test_why_cannot_tell_if_any_needed_volume_or_device_kind_is_unread(
     tmp_path: Path, files: tuple[str, ...], subject: str, cause: str, needed: list[str]
 ) -> None:
     kind, key = subject.split("/", 1)
@@ -79,7 +79,7 @@ def test_an_answer_needs_each_of_its_kinds(
             assert cause in f"{told.finding} {told.shapes[0].message}"
 
 
-def test_a_plain_lack_of_gpus_is_told_without_the_kinds(tmp_path: Path) -> None:
+def test_gpu_shortage_is_reported_although_claims_were_not_read(tmp_path: Path) -> None:
     wanted = gpu_user("p", "c", gpu=1, volumes=disk_user("p", "data")["spec"]["volumes"])
     said = "0/1 nodes are available: 1 Insufficient nvidia.com/gpu."
     with observed(tmp_path, added(GPU_NODE[0], refused(wanted, said)), listed=True) as cluster:
@@ -116,7 +116,7 @@ def test_devices_are_not_free_because_their_claims_were_not_read(tmp_path: Path)
         assert "kubectl get resourceclaims -A" in why(cluster, POD, "default/p").finding
 
 
-def test_the_reason_of_the_scheduler_shows_that_limits_were_not_read(tmp_path: Path) -> None:
+def test_max_volume_count_message_makes_why_ask_for_unread_csi_nodes(tmp_path: Path) -> None:
     user = refused(disk_user("p", "c"), "0/1 nodes are available: 1 node(s) exceed max volume count.")
     with observed(
         tmp_path, added(GPU_NODE[0], delayed_class("disk"), created(disk_claim("c", "disk")), user)
@@ -131,7 +131,7 @@ def test_the_reason_of_the_scheduler_shows_that_limits_were_not_read(tmp_path: P
         (THREE_FILES, ["ml/claims-0"], "Pod/ml/claims-1"),
     ],
 )
-def test_whatif_judges_what_was_read(
+def test_whatif_schedules_job_after_deleting_pods_that_block_its_claims(
     tmp_path: Path, files: tuple[str, ...], holders: list[str], subject: str
 ) -> None:
     with observed(tmp_path, dump(files), listed=True) as cluster:
@@ -142,7 +142,7 @@ def test_whatif_judges_what_was_read(
 
 
 @pytest.mark.parametrize("without", ["PersistentVolume", "PersistentVolumeClaim"])
-def test_whatif_says_what_it_cannot_judge_even_after_a_new_claim(tmp_path: Path, without: str) -> None:
+def test_whatif_reports_unread_volume_kind_even_after_adding_a_claim(tmp_path: Path, without: str) -> None:
     new = {**disk_claim("new", "disk"), "metadata": {"name": "new", "namespace": "research"}}
     with observed(tmp_path, dump(CLUSTER, without), listed=True) as cluster:
         found = whatif(cluster, lambda fork: fork.apply([new]))
@@ -160,7 +160,7 @@ def test_the_manifests_of_a_disagreement_have_the_claims(tmp_path: Path) -> None
     user = gpu_user("p", "c", volumes=disk_user("p", "data")["spec"]["volumes"])
     objects = added(
         *GPU_NODE,
-        created(holding("other", "d0")),
+        created(allocated("other", "d0")),
         created(claim("c")),
         created(claim("unrelated")),
         delayed_class("disk"),
@@ -178,7 +178,7 @@ def test_the_manifests_of_a_disagreement_have_the_claims(tmp_path: Path) -> None
     assert state.volumes.claims["default/data"].is_bound
 
 
-def test_the_manifests_of_a_disagreement_keep_a_gang_at_its_disks(tmp_path: Path) -> None:
+def test_disagreement_manifests_preserve_bound_volume_claims_of_gang(tmp_path: Path) -> None:
     changes = [each for each in dump(CLUSTER) if not each["object"]["metadata"]["name"].startswith("rerank")]
     with observed(tmp_path, changes, listed=True) as cluster:
         (found,) = find_disagreements(cluster, limit=5).items
@@ -221,7 +221,7 @@ def _at_the_limit(*others: Manifest) -> list[Change]:
     return added(volumes.host("a1"), volumes.limit("a1", 2), *bound, old, used, *others, waiting)
 
 
-def test_an_attachment_ends_with_its_pod_but_an_unused_one_stays(tmp_path: Path) -> None:
+def test_whatif_frees_volume_attachment_of_deleted_pod_but_not_unused_one(tmp_path: Path) -> None:
     with observed(tmp_path, _at_the_limit(volumes.attachment("unused", "a1"))) as cluster:
         told = why(cluster, POD, "default/p")
         assert whatif(cluster, lambda _: []).still_waiting
@@ -232,7 +232,7 @@ def test_an_attachment_ends_with_its_pod_but_an_unused_one_stays(tmp_path: Path)
     assert "no Pod on a1 uses 1 of its VolumeAttachments: csi-unused" in told.findings[0].clauses
 
 
-def test_a_limit_which_in_tree_disks_reach_is_not_judged(tmp_path: Path) -> None:
+def test_attach_limit_reached_by_in_tree_volumes_gives_cannot_tell(tmp_path: Path) -> None:
     other = pod("other", node="a1", volumes=[{"name": "d", "awsElasticBlockStore": {"volumeID": "d"}}])
     with observed(tmp_path, _at_the_limit(other)) as cluster:
         told = why(cluster, POD, "default/p")

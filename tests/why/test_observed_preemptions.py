@@ -34,7 +34,7 @@ from support.running.observed import observed, recorded
         ),
     ],
 )
-def test_what_preempted_a_gang(
+def test_why_of_preempted_gang_names_time_and_preemptor(
     recording: str, gang: str, verdict: VerdictKind, text: str, tmp_path: Path
 ) -> None:
     with observed(tmp_path, recorded(recording)) as cluster:
@@ -44,19 +44,19 @@ def test_what_preempted_a_gang(
 
 
 @pytest.mark.parametrize("recording", ["coscheduling/preempted", "kueue/preempted", "volcano/preempted"])
-def test_the_preemptor_itself_was_not_preempted(recording: str, tmp_path: Path) -> None:
+def test_why_of_preemptor_does_not_call_it_preempted(recording: str, tmp_path: Path) -> None:
     with observed(tmp_path, recorded(recording)) as cluster:
         (gang,) = [key for key in cluster.state.groups if "urgent" in key]
         assert "preempted" not in why(cluster, POD_GROUP, gang).note
 
 
-def test_what_preempted_one_member(tmp_path: Path) -> None:
+def test_why_of_preempted_member_names_time_and_preemptor(tmp_path: Path) -> None:
     with observed(tmp_path, recorded("coscheduling/preempted")) as cluster:
         note = why(cluster, POD, "default/batch-0").note
     assert note.endswith("it was preempted at 2026-12-17T07:27:14Z by PodGroup default/urgent")
 
 
-def _target(uid: str = "u", status: str = "True", reason: str = "PreemptionByScheduler") -> Manifest:
+def _disrupted_pod(uid: str = "u", status: str = "True", reason: str = "PreemptionByScheduler") -> Manifest:
     made = pod("p", node="n1")
     made["metadata"]["uid"] = uid
     return {
@@ -68,14 +68,18 @@ def _target(uid: str = "u", status: str = "True", reason: str = "PreemptionBySch
 @pytest.mark.parametrize(
     ("change", "then", "is_told"),
     [
-        pytest.param("MODIFIED", _target(), True, id="still there"),
-        pytest.param("DELETED", _target(), True, id="deleted"),
-        pytest.param("MODIFIED", _target(status="False", reason=""), False, id="taken back"),
-        pytest.param("ADDED", _target("v", reason="EvictionByEvictionAPI"), False, id="another Pod, drained"),
+        pytest.param("MODIFIED", _disrupted_pod(), True, id="still there"),
+        pytest.param("DELETED", _disrupted_pod(), True, id="deleted"),
+        pytest.param("MODIFIED", _disrupted_pod(status="False", reason=""), False, id="taken back"),
+        pytest.param(
+            "ADDED", _disrupted_pod("v", reason="EvictionByEvictionAPI"), False, id="another Pod, drained"
+        ),
     ],
 )
-def test_a_single_pod_was_preempted(sqlite_store: Store, change: str, then: Manifest, is_told: bool) -> None:
-    record = Advising(sqlite_store, node("n1"), _target())
+def test_why_reports_pod_preemption_unless_revoked_or_pod_replaced(
+    sqlite_store: Store, change: str, then: Manifest, is_told: bool
+) -> None:
+    record = Advising(sqlite_store, node("n1"), _disrupted_pod())
     record.write([{"type": change, "object": then}])
     assert ("it was preempted at " in why(record.cluster, POD, "default/p").note) is is_told
 
@@ -90,7 +94,7 @@ def test_a_single_pod_was_preempted(sqlite_store: Store, change: str, then: Mani
     ],
 )
 def test_history_names_what_has_disrupted_a_pod(sqlite_store: Store, reason: str, author: str) -> None:
-    cluster = Advising(sqlite_store, node("n1"), _target(reason=reason)).cluster
+    cluster = Advising(sqlite_store, node("n1"), _disrupted_pod(reason=reason)).cluster
     (said,) = cluster.log.events_of_type("VerdictObserved")
     assert (
         summarize_event(cluster.event(said.position).payload, "Pod/default/p") == f"{author} says: {reason}"
@@ -100,11 +104,15 @@ def test_history_names_what_has_disrupted_a_pod(sqlite_store: Store, reason: str
 @pytest.mark.parametrize(
     ("reason", "verb"), [("PreemptionByScheduler", "preempted"), ("EvictionByEvictionAPI", "evicted")]
 )
-def test_a_replacement_does_not_hide_what_ended_the_first_pod(
+def test_preemption_or_eviction_is_still_reported_after_pod_is_replaced(
     sqlite_store: Store, capsys: pytest.CaptureFixture[str], reason: str, verb: str
 ) -> None:
     record = Advising(sqlite_store, node("n1"))
-    pods = {"etl-a": _target("a", reason=reason), "etl2-a": _target("b", reason=reason), "etl-b": pod("p")}
+    pods = {
+        "etl-a": _disrupted_pod("a", reason=reason),
+        "etl2-a": _disrupted_pod("b", reason=reason),
+        "etl-b": pod("p"),
+    }
     for name, made in pods.items():
         made["metadata"] |= {"name": name, "ownerReferences": [{"kind": "Job", "name": name[:-2]}]}
     record.see(*pods.values())
@@ -116,12 +124,12 @@ def test_a_replacement_does_not_hide_what_ended_the_first_pod(
 
 
 @pytest.mark.parametrize(("phase", "verdict"), [("Succeeded", "Scheduled"), ("Failed", "PartlyScheduled")])
-def test_a_member_which_has_done_its_work_is_not_missing(
+def test_succeeded_member_counts_toward_minimum_but_failed_one_does_not(
     sqlite_store: Store, phase: str, verdict: str
 ) -> None:
     victim, stays, replacement = (pod(name, group="g", node="n1") for name in "abc")
     record = Advising(
-        sqlite_store, node("n1"), group("g", 2), victim | {"status": _target()["status"]}, stays
+        sqlite_store, node("n1"), group("g", 2), victim | {"status": _disrupted_pod()["status"]}, stays
     )
     record.write([{"type": "DELETED", "object": victim}])
     record.see(replacement, replacement | {"status": {"phase": phase}})

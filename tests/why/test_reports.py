@@ -35,7 +35,7 @@ SAID_TWICE = {
 
 @pytest.mark.sampled(every=9)
 @pytest.mark.parametrize("folder", sorted(REPORTS.glob("*/")), ids=lambda folder: folder.name)
-def test_a_report(folder, tmp_path, capsys, monkeypatch):
+def test_why_names_expected_cause_for_each_public_problem_report(folder, tmp_path, capsys, monkeypatch):
     case, dump = json.loads((folder / "case.json").read_text()), tmp_path / "cluster.json"
     dump.write_bytes(gzip.decompress((folder / "cluster.json.gz").read_bytes()))
     ganger = Ganger(capsys, monkeypatch)
@@ -51,7 +51,7 @@ def test_a_report(folder, tmp_path, capsys, monkeypatch):
         assert json.loads(out)["findings"][0]["code"] == HEADLINES[folder.name]
 
 
-def test_the_docs_have_each_code_of_the_registry_under_its_stage():
+def test_causes_doc_lists_each_finding_code_under_its_stage():
     page = (REPO / "docs" / "causes.md").read_text()
     sections = {part.partition("\n")[0].lower(): part for part in page.split("\n## ")}
     for stage in Stage:

@@ -48,7 +48,7 @@ def test_nearly_suitable_nodes_are_named_and_the_least_harm_comes_first(tmp_path
 
 
 @pytest.mark.parametrize("asked", ["podgroup/tune", "pod/tune-0"])
-def test_a_reason_that_ganger_does_not_judge_is_the_likely_cause(asked: str, tmp_path: Path) -> None:
+def test_unmodelled_scheduler_reason_is_reported_as_probable_cause(asked: str, tmp_path: Path) -> None:
     volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
     message = (
         f"0/3 nodes are available: 1 Insufficient cpu, {ELSEWHERE}. preemption: 0/3 nodes are available: …"
@@ -83,7 +83,9 @@ def test_a_reason_that_ganger_does_not_judge_is_the_likely_cause(asked: str, tmp
         ("", ()),
     ],
 )
-def test_which_reasons_ganger_does_not_judge(message: str, reasons: tuple[str, ...]) -> None:
+def test_unjudged_reasons_are_extracted_from_scheduler_message(
+    message: str, reasons: tuple[str, ...]
+) -> None:
     assert unjudged_reasons([message, message]) == reasons
 
 
@@ -95,5 +97,5 @@ def test_which_reasons_ganger_does_not_judge(message: str, reasons: tuple[str, .
         ("2 node(s) are not licensed", CauseKind.PLUGIN),
     ],
 )
-def test_what_a_reason_is_about(reason: str, kind: CauseKind) -> None:
+def test_scheduler_reason_is_classified_as_volumes_claims_or_plugin(reason: str, kind: CauseKind) -> None:
     assert kind_of_reason(reason) is kind

@@ -32,7 +32,7 @@ def _explained(
 
 @pytest.mark.parametrize("listed", [False, True], ids=["watched", "listed"])
 @pytest.mark.parametrize("kind", [POD_GROUP, POD], ids=lambda kind: kind.name)
-def test_without_nodes_it_cannot_tell(listed: bool, kind: Kind, tmp_path: Path) -> None:
+def test_why_answers_cannot_tell_if_no_node_was_read(listed: bool, kind: Kind, tmp_path: Path) -> None:
     told = _explained(tmp_path, lambda change: change["object"]["kind"] == "Node", listed=listed, kind=kind)
     assert told.scheduler is not None
     assert told.finding.startswith("cannot tell: no Node was read. Save them with `kubectl get nodes")
@@ -41,14 +41,14 @@ def test_without_nodes_it_cannot_tell(listed: bool, kind: Kind, tmp_path: Path) 
     assert [(each.kind, each.proved) for each in told.would_help] == [("readWarning", False)]
 
 
-def test_a_group_that_was_not_read(tmp_path: Path) -> None:
+def test_why_answers_cannot_tell_if_pod_group_was_not_read(tmp_path: Path) -> None:
     told = _explained(tmp_path, lambda change: change["object"]["kind"] == "PodGroup", listed=True, kind=POD)
     assert told.scheduler is not None
     assert told.finding == "cannot tell: PodGroup default/llm was not read. Save the groups, too"
     assert told.agrees is None
 
 
-def test_pods_of_other_namespaces_may_hold_what_seems_to_be_free(tmp_path: Path) -> None:
+def test_why_notes_that_unread_pods_of_other_namespaces_may_use_capacity(tmp_path: Path) -> None:
     refused = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "0/1 nodes"}
     changes = added(node("n1", gpu=2), {**pod("web", gpu=1), "status": {"conditions": [refused]}})
     with observed(tmp_path, changes, listed=True) as cluster:

@@ -1,4 +1,4 @@
-"""All that is said against an object of a waiting job is in the answer, whatever its reason."""
+"""Every warning about an object of a waiting job is in the answer, whatever its reason."""
 
 import gzip
 import json
@@ -108,7 +108,7 @@ def waiting_pod():
     return ask, dump, next(pods)
 
 
-def test_the_text_has_the_three_newest_reasons_and_an_eviction_counts(why):
+def test_text_output_quotes_three_newest_warnings_including_evictions(why):
     ask, dump, pod = waiting_pod()
     said = [
         ("Oldest", "Warning"),
@@ -124,7 +124,7 @@ def test_the_text_has_the_three_newest_reasons_and_an_eviction_counts(why):
 
 
 @pytest.mark.parametrize("more", [(), ("--level", "2"), ("-o", "json")])
-def test_a_huge_message_is_cut_to_its_innermost_error_and_stays_text(why, more):
+def test_huge_warning_is_truncated_and_stripped_of_escape_codes(why, more):
     ask, dump, pod = waiting_pod()
     message = "\x1b[2J[red]outer\n" + "wrapped: " * 120_000 + "the disk is full"
 
@@ -136,7 +136,7 @@ def test_a_huge_message_is_cut_to_its_innermost_error_and_stays_text(why, more):
     assert len(text) < len(why(ask, dump, *more)) + 3000
 
 
-def test_a_message_that_tells_stands_above_cannot_tell(why):
+def test_explicit_scheduler_message_is_shown_instead_of_cannot_tell(why):
     dump = json.loads(
         gzip.decompress((TESTS / "saved_clusters/gangs/kai-topology-missing.json.gz").read_bytes())
     )

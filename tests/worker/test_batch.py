@@ -1,4 +1,4 @@
-"""A batch in the making: each object sees those before it, and nothing is done twice."""
+"""A batch under construction: each object sees those before it, and nothing is done twice."""
 
 from typing import Any
 
@@ -8,8 +8,8 @@ from ganger.domain.errors import Invalid, NotFound, Refused
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log import events as ev
 from ganger.worker.batch import Batch
-from support.objects.books import MemoryCluster
 from support.objects.build import Manifest, composite, group, node, pod
+from support.objects.memory_clusters import MemoryCluster
 from support.objects.strategies import priority_class
 
 
@@ -20,7 +20,7 @@ def kinds_of(payloads: list[ev.Payload]) -> list[str]:
 OF_A_WORKLOAD = {"workloadRef": {"workloadName": "w", "templateName": "t"}}
 
 
-def test_a_class_counts_for_the_pods_after_it() -> None:
+def test_priority_class_applies_to_later_pods_of_same_batch() -> None:
     batch = MemoryCluster()._new_batch()
     with pytest.raises(Refused):
         batch.apply(pod("a", priorityClassName="high"), namespace=None)
@@ -33,7 +33,7 @@ def test_a_class_counts_for_the_pods_after_it() -> None:
         batch.apply(pod("b", priorityClassName="high"), namespace=None)
 
 
-def test_an_object_that_says_nothing_new_leaves_no_trace() -> None:
+def test_applying_unchanged_object_adds_no_event() -> None:
     book = MemoryCluster(node("n"), pod("a"), group("g", 2))
     batch = book._new_batch()
     outcomes = [batch.apply(manifest, namespace=None) for manifest in (node("n"), pod("a"), group("g", 2))]
@@ -41,7 +41,7 @@ def test_an_object_that_says_nothing_new_leaves_no_trace() -> None:
     assert batch.payloads == []
 
 
-def test_twice_in_one_batch_is_created_and_then_configured() -> None:
+def test_object_applied_twice_in_one_batch_is_created_then_configured() -> None:
     batch = MemoryCluster()._new_batch()
     assert batch.apply(group("g", 2), namespace=None).change == "created"
     assert batch.apply(group("g", 3), namespace=None).change == "configured"
@@ -49,7 +49,7 @@ def test_twice_in_one_batch_is_created_and_then_configured() -> None:
     assert kinds_of(batch.payloads) == ["PodGroupAdded", "PodGroupUpdated"]
 
 
-def test_going_back_undoes_it() -> None:
+def test_rolling_back_to_mark_undoes_later_changes_of_batch() -> None:
     batch = MemoryCluster()._new_batch()
     batch.apply(node("n"), namespace=None)
     mark = batch.savepoint()
@@ -61,7 +61,7 @@ def test_going_back_undoes_it() -> None:
     assert batch.get("Pod", "default/a") is None
 
 
-def test_the_stored_object_has_what_came_after_its_manifest() -> None:
+def test_stored_pod_includes_node_status_and_deletion_timestamp() -> None:
     book = (
         MemoryCluster(node("n"), pod("a", terminationGracePeriodSeconds=9))
         .decide()
@@ -78,7 +78,7 @@ def test_the_stored_object_has_what_came_after_its_manifest() -> None:
     assert "resourceVersion" not in stored["metadata"]
 
 
-def test_resource_versions_are_positions_of_what_the_batch_has_not_touched() -> None:
+def test_resource_version_is_log_position_until_batch_changes_object() -> None:
     book = MemoryCluster(node("n"), group("g", 2))
     batch = book._new_batch()
     assert batch.resource_version("PodGroup", "default/g") == "2"
@@ -120,7 +120,9 @@ def test_a_pod_event_carries_group_and_node() -> None:
     ],
 )
 @pytest.mark.parametrize("together", [True, False], ids=["same batch", "before"])
-def test_a_group_goes_once_its_pods_are_done(members: list[Manifest], change: str, together: bool) -> None:
+def test_deleted_group_stays_terminating_while_it_has_unfinished_pods(
+    members: list[Manifest], change: str, together: bool
+) -> None:
     book = MemoryCluster(group("g", 1))
     if together:
         batch = book._new_batch()
@@ -132,7 +134,7 @@ def test_a_group_goes_once_its_pods_are_done(members: list[Manifest], change: st
     assert batch.delete(kind_named("podgroup"), "default/g").change == change
 
 
-def test_the_last_pod_takes_a_terminating_group_with_it() -> None:
+def test_deleting_last_pod_removes_its_terminating_group() -> None:
     book = MemoryCluster(group("g", 2), pod("a", group="g"), pod("b", group="g"))
     book.delete("PodGroup", "default/g")
     book.delete("Pod", "default/a")
@@ -141,7 +143,7 @@ def test_the_last_pod_takes_a_terminating_group_with_it() -> None:
     assert kinds_of([event.payload for event in book.events[-2:]]) == ["PodDeleted", "PodGroupDeleted"]
 
 
-def test_group_and_pods_in_one_request() -> None:
+def test_deleting_group_and_its_pods_in_one_batch_removes_group() -> None:
     book = MemoryCluster(group("g", 2), pod("a", group="g"))
     batch = book._new_batch()
     batch.delete(kind_named("podgroup"), "default/g")
@@ -151,7 +153,7 @@ def test_group_and_pods_in_one_request() -> None:
         batch.delete(kind_named("podgroup"), "default/g")
 
 
-def test_a_composite_goes_once_its_children_are_gone() -> None:
+def test_terminating_composite_is_removed_with_its_last_child() -> None:
     child = group("g", 1, parentCompositePodGroupName="tree", **OF_A_WORKLOAD)
     book = MemoryCluster(composite("tree"), child)
     book.delete("CompositePodGroup", "default/tree")
@@ -164,7 +166,7 @@ def test_a_composite_goes_once_its_children_are_gone() -> None:
     ]
 
 
-def test_a_ring_of_composites_keeps_none_of_its_own() -> None:
+def test_composites_in_parent_cycle_do_not_block_each_others_deletion() -> None:
     def under(parent: str) -> dict[str, Any]:
         return {"parentCompositePodGroupName": parent, **OF_A_WORKLOAD}
 
@@ -180,7 +182,7 @@ def test_a_ring_of_composites_keeps_none_of_its_own() -> None:
     assert book.state.composites == {}
 
 
-def test_a_refusal_in_the_middle_raises_and_what_was_before_it_is_the_callers_to_drop() -> None:
+def test_invalid_object_in_batch_raises_and_nothing_is_applied() -> None:
     book = MemoryCluster()
     before = len(book.events)
     with pytest.raises(Invalid):
@@ -189,7 +191,7 @@ def test_a_refusal_in_the_middle_raises_and_what_was_before_it_is_the_callers_to
     assert book.state.node_records == {}
 
 
-def test_a_batch_is_made_for_one_moment() -> None:
+def test_created_object_gets_timestamp_and_uid_from_its_batch() -> None:
     batch = Batch(MemoryCluster().state, lambda _: {}, now=5_000_000, new_uid=lambda: "u-1")
     made = batch.create(pod("a"), namespace=None).object
     assert made is not None

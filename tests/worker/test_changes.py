@@ -1,4 +1,4 @@
-"""What changes from event to event is what the State says that has changed, and nothing else."""
+"""The object changes that are reported for each event are exactly those of the State."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -12,8 +12,8 @@ from ganger.testing.strategies import memory_clusters
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import visible_records_of
-from support.objects.books import MemoryCluster
 from support.objects.build import VIRTUAL_START_US, composite, group, node, pod
+from support.objects.memory_clusters import MemoryCluster
 
 PARENT = {
     "parentCompositePodGroupName": "c",
@@ -31,7 +31,7 @@ def _revisions(state: State) -> dict[tuple[str, str], int]:
 
 
 @given(memory_clusters())
-def test_nothing_changes_unseen(book: MemoryCluster) -> None:
+def test_reported_changes_are_exactly_the_objects_with_new_revision(book: MemoryCluster) -> None:
     state = State()
     for event in book.events:
         before = _revisions(state)
@@ -47,7 +47,7 @@ def test_nothing_changes_unseen(book: MemoryCluster) -> None:
 
 
 @given(memory_clusters(), st.data())
-def test_what_was_before_is_what_was_after_the_change_before(
+def test_before_of_each_change_equals_after_of_previous_change(
     book: MemoryCluster, data: st.DataObject
 ) -> None:
     state = State()
@@ -65,7 +65,7 @@ def _by_time(kind: str) -> bool:
     return kind in ("Pod", "PodDisruptionBudget")
 
 
-def test_pods_that_have_spoken_keep_saying_so() -> None:
+def test_late_parent_reports_change_of_pod_in_incomplete_tree() -> None:
     book = MemoryCluster(node("n"))
     book.apply([group("g", 1, **PARENT), pod("p", cpu=1, group="g")])
     book.now = VIRTUAL_START_US + 600 * SECOND
@@ -78,7 +78,7 @@ def test_pods_that_have_spoken_keep_saying_so() -> None:
     ]
 
 
-def test_objects_as_a_user_reads_them(store: Store) -> None:
+def test_changes_reader_returns_before_and_after_as_api_objects(store: Store) -> None:
     clock = VirtualClock(VIRTUAL_START_US)
     cluster = Cluster.open(store, "default", clock=clock)
     cluster.apply([node("n"), pod("p", cpu=1)])

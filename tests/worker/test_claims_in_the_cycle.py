@@ -18,10 +18,21 @@ from ganger.testing.memory_cluster import MemoryCluster
 from ganger.whatif.whatif import whatif
 from ganger.why.explaining.proofs.feasibility import NOT_FOUND, check_feasibility
 from ganger.worker.object_views import as_api_object
-from support.objects.claiming import CLASSES, OWN_GPU, SLOW_DEVICE, disk_claim, mounting, using, volume_limit
-from support.objects.devices import claim, device, gpus, holding, pool, request
+from support.objects.claiming import (
+    CLASSES,
+    OWN_GPU,
+    SLOW_DEVICE,
+    claim_refs,
+    claim_volumes,
+    disk_claim,
+    volume_limit,
+)
+from support.objects.devices import allocated, claim, device, gpus, pool, request
 
-WAITING_GANG = (disk_claim("d", "never"), *group_with_pods("g", 2, [4, 4], pods={"volumes": mounting("d")}))
+WAITING_GANG = (
+    disk_claim("d", "never"),
+    *group_with_pods("g", 2, [4, 4], pods={"volumes": claim_volumes("d")}),
+)
 
 
 def settled(*manifests: Manifest) -> MemoryCluster:
@@ -47,13 +58,13 @@ def test_an_assumed_pod_has_its_resources_but_no_node_name() -> None:
 
 def test_an_assumed_pod_can_be_changed_and_deleted() -> None:
     cluster = settled(*WAITING_GANG)
-    cluster.apply([pod("g-0", cpu=4000, group="g", volumes=mounting("d"), labels={"new": "label"})])
+    cluster.apply([pod("g-0", cpu=4000, group="g", volumes=claim_volumes("d"), labels={"new": "label"})])
     cluster.delete("Pod", "default/g-1")
     assert list(cluster.state.assumed) == list(cluster.state.pods) == ["default/g-0"]
     assert cluster.state.nodes.used("n1")["cpu"] == 4000
 
 
-def test_a_binding_fails_with_its_node() -> None:
+def test_pending_binding_fails_when_its_node_is_deleted() -> None:
     cluster = settled(*WAITING_GANG)
     cluster.delete("Node", "n1")
     assert condition(cluster.run_kubelet_and_controllers(), "g-0") == 'SchedulerError: node "n1" not found'
@@ -75,7 +86,7 @@ def test_a_binding_fails_after_ten_minutes_and_a_fork_does_not_wait_for_that(sql
 @pytest.mark.parametrize(
     "needs", [{"resourceClaims": OWN_GPU}, {"gpu": 1}], ids=["claim", "extended resource"]
 )
-def test_a_pod_whose_device_is_not_ready_in_time_gives_it_back(needs: dict[str, Any]) -> None:
+def test_device_binding_timeout_deallocates_the_claim(needs: dict[str, Any]) -> None:
     cluster = settled(pool([device("d0", **SLOW_DEVICE)]), pod("p", **needs))
     cluster.wait(600)
     assert "device binding timeout" in condition(cluster.run_kubelet_and_controllers(), "p")
@@ -83,8 +94,8 @@ def test_a_pod_whose_device_is_not_ready_in_time_gives_it_back(needs: dict[str, 
     assert list(cluster.settle().state.assumed) == ["default/p"]
 
 
-def test_a_filter_that_fails_for_one_member_is_an_error_of_the_gang_until_it_is_mended() -> None:
-    members = pod("a", group="g", resourceClaims=OWN_GPU), pod("b", group="g", resourceClaims=using("c"))
+def test_filter_error_of_one_member_fails_whole_gang_until_fixed() -> None:
+    members = pod("a", group="g", resourceClaims=OWN_GPU), pod("b", group="g", resourceClaims=claim_refs("c"))
     cluster = settled(pool(gpus(2)), claim("c", request("x")), group("g", 1), *members)
     assert condition(cluster, "a").startswith(
         "SchedulerError: failed to schedule other pod from a pod group: r"
@@ -99,9 +110,12 @@ def test_a_filter_that_fails_for_one_member_is_an_error_of_the_gang_until_it_is_
 def test_preemption_for_a_volume_limit_evicts_no_more_than_it_must(in_group: str | None) -> None:
     disks = [disk_claim(name, "made") for name in "abc"]
     cluster = settled(
-        volume_limit("n1", 2), *disks, pod("plain"), *(pod(name, volumes=mounting(name)) for name in "ab")
+        volume_limit("n1", 2),
+        *disks,
+        pod("plain"),
+        *(pod(name, volumes=claim_volumes(name)) for name in "ab"),
     )
-    urgent = pod("c", group=in_group, volumes=mounting("c"), priorityClassName="high")
+    urgent = pod("c", group=in_group, volumes=claim_volumes("c"), priorityClassName="high")
     cluster.apply([group("g", 1, priorityClassName="high"), urgent])
     assert [each.name for each in cluster.settle().state.pods.values() if each.bound_to] == [
         "plain",
@@ -128,23 +142,23 @@ def test_an_extended_resource_comes_from_the_node_or_else_from_devices() -> None
 
 
 def test_a_gang_which_other_devices_would_start_is_not_called_infeasible() -> None:
-    members = [pod(name, group="g", resourceClaims=using(name)) for name in "ab"]
+    members = [pod(name, group="g", resourceClaims=claim_refs(name)) for name in "ab"]
     models = [device(f"d{number}", model) for number, model in enumerate("xyzz")]
     claims = claim("a", request("x"), request()), claim("b", request("y"), request())
     state = settled(pool(models), *claims, group("g", 2), *members).state
     assert check_feasibility(state, state.queue.entities["PodGroup/default/g"], state.at).proof == NOT_FOUND
 
 
-def test_a_plugin_that_is_switched_off_holds_no_pod() -> None:
-    cluster = settled(pod("p", resourceClaims=using("missing")))
+def test_disabling_dynamic_resources_plugin_ungates_pod_with_missing_claim() -> None:
+    cluster = settled(pod("p", resourceClaims=claim_refs("missing")))
     assert cluster.state.queue.entities["Pod/default/p"].gate is not None
     off = {"multiPoint": {"disabled": [{"name": "DynamicResources"}]}}
     cluster.configure(configuration(profiles=[{"plugins": off}]))
     assert cluster.settle().state.pods["default/p"].node == "n1"
 
 
-def test_what_others_take_wakes_no_single_pod() -> None:
-    cluster = settled(pool(gpus(1)), claim("c", request(count=2)), pod("p", resourceClaims=using("c")))
+def test_device_allocation_to_other_pod_does_not_retry_waiting_pod() -> None:
+    cluster = settled(pool(gpus(1)), claim("c", request(count=2)), pod("p", resourceClaims=claim_refs("c")))
     cluster.apply([pod("other", resourceClaims=OWN_GPU)])
     assert cluster.settle().state.queue.entities["Pod/default/p"].attempts == 1
 
@@ -152,14 +166,21 @@ def test_what_others_take_wakes_no_single_pod() -> None:
 @pytest.mark.parametrize("has_claims", [True, False])
 @pytest.mark.parametrize(
     "change",
-    [holding("other", "d0"), pool([]), volume_limit("n1", 0), pod("user", node="n9", volumes=mounting("d"))],
+    [
+        allocated("other", "d0"),
+        pool([]),
+        volume_limit("n1", 0),
+        pod("user", node="n9", volumes=claim_volumes("d")),
+    ],
     ids=lambda change: change["kind"],
 )
 def test_a_change_of_volumes_or_devices_outdates_only_decisions_about_claims(
     change: Manifest, has_claims: bool
 ) -> None:
     cluster = settled(pool(gpus(1)), claim("c"), disk_claim("d", "made", "ReadWriteOncePod"))
-    cluster.apply([pod("p", resourceClaims=using("c"), volumes=mounting("d")) if has_claims else pod("p")])
+    cluster.apply(
+        [pod("p", resourceClaims=claim_refs("c"), volumes=claim_volumes("d")) if has_claims else pod("p")]
+    )
     snapshot, decision = copy_state(cluster.state), decide(cluster.state, cluster.now)
     assert decision is not None
     cluster.apply([change])
@@ -169,7 +190,7 @@ def test_a_change_of_volumes_or_devices_outdates_only_decisions_about_claims(
 @pytest.mark.parametrize("kind", [ev.DevicesAllocated, ev.PodAssumed, ev.BindingCompleted])
 def test_a_log_that_repeats_a_step_is_corrupt(kind: type) -> None:
     cluster = settled(
-        pool(gpus(1)), disk_claim("d", "made"), pod("p", resourceClaims=OWN_GPU, volumes=mounting("d"))
+        pool(gpus(1)), disk_claim("d", "made"), pod("p", resourceClaims=OWN_GPU, volumes=claim_volumes("d"))
     )
     (again,) = (event.payload for event in cluster.events if type(event.payload) is kind)
     with pytest.raises(CorruptLog):

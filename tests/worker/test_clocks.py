@@ -53,7 +53,7 @@ def test_a_virtual_clock_stands_still_until_moved_and_never_goes_back() -> None:
         )
     )
 )
-def test_time_goes_on_from_the_newest_event_or_is_the_machines(steps: list[tuple[str, int]]) -> None:
+def test_clock_is_later_of_wall_time_and_newest_event_plus_elapsed(steps: list[tuple[str, int]]) -> None:
     machine = Machine()
     clock = machine.clock()
     events = []

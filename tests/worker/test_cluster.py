@@ -1,4 +1,4 @@
-"""One cluster: requests become batches, the State follows the log, the past can be had."""
+"""One cluster: requests become batches, the State follows the log, and past States can be read."""
 
 import sqlite3
 from collections.abc import Callable, Iterable, Sequence
@@ -62,7 +62,7 @@ def lines(cluster: Cluster) -> list[Any]:
 # Requests
 
 
-def test_a_request_is_one_batch(cluster: Cluster) -> None:
+def test_apply_logs_all_objects_of_request_as_one_batch(cluster: Cluster) -> None:
     outcomes = cluster.apply([node("n"), group("g", 1), pod("g-0", group="g")], actor="alice")
     assert [(outcome.kind.name, outcome.key, outcome.change) for outcome in outcomes] == [
         ("Node", "n", "created"),
@@ -75,7 +75,7 @@ def test_a_request_is_one_batch(cluster: Cluster) -> None:
     assert cluster.state.position == 3
 
 
-def test_a_request_that_is_refused_leaves_nothing(cluster: Cluster) -> None:
+def test_rejected_request_leaves_log_and_state_unchanged(cluster: Cluster) -> None:
     cluster.apply([node("n")])
     before = encode_state(cluster.state)
     with pytest.raises(Invalid):
@@ -93,7 +93,7 @@ def test_a_request_that_changes_nothing_appends_nothing(cluster: Cluster) -> Non
     assert cluster.log.head().position == 1
 
 
-def test_a_dry_run_says_what_would_be(cluster: Cluster) -> None:
+def test_dry_run_reports_outcomes_without_appending_events(cluster: Cluster) -> None:
     assert [outcome.change for outcome in cluster.apply([node("n"), pod("a")], dry_run=True)] == [
         "created"
     ] * 2
@@ -105,13 +105,13 @@ def test_a_dry_run_says_what_would_be(cluster: Cluster) -> None:
     assert cluster.log.head().position == 1
 
 
-def test_a_request_with_a_key_is_done_once(cluster: Cluster) -> None:
+def test_request_with_idempotency_key_is_applied_only_once(cluster: Cluster) -> None:
     for _ in range(2):
         cluster.apply([{**node("n"), "metadata": {"name": "n", "uid": "u"}}], idempotency_key="once")
     assert cluster.log.head().position == 1
 
 
-def test_delete_is_one_batch_and_says_what_became_of_each(cluster: Cluster) -> None:
+def test_delete_is_one_batch_and_reports_deleted_or_terminating(cluster: Cluster) -> None:
     cluster.apply([node("n"), group("g", 1), pod("g-0", group="g"), pod("a", node="n")])
     outcomes = cluster.delete([(GROUP, "default/g"), (POD, "default/g-0"), (POD, "default/a")])
     assert [outcome.change for outcome in outcomes] == ["terminating", "deleted", "terminating"]
@@ -119,7 +119,9 @@ def test_delete_is_one_batch_and_says_what_became_of_each(cluster: Cluster) -> N
     assert "default/g" not in cluster.state.groups
 
 
-def test_uids_are_given_by_the_cluster(shared_store: Store, stream: str, clock: VirtualClock) -> None:
+def test_new_objects_get_uids_from_uid_factory_of_cluster(
+    shared_store: Store, stream: str, clock: VirtualClock
+) -> None:
     uids = iter(["u-1", "u-2"])
     cluster = Cluster.open(shared_store, stream, clock=clock, new_uid=lambda: next(uids))
     cluster.apply([node("n"), pod("a")])
@@ -167,7 +169,7 @@ def test_refresh_folds_what_others_appended(cluster: Cluster, other: Cluster) ->
     assert cluster.refresh() == []
 
 
-def test_a_request_sees_what_others_did_first(cluster: Cluster, other: Cluster) -> None:
+def test_request_sees_earlier_writes_of_other_processes(cluster: Cluster, other: Cluster) -> None:
     other.apply([pod("a")])
     with pytest.raises(AlreadyExists):
         cluster._execute_one(
@@ -177,7 +179,7 @@ def test_a_request_sees_what_others_did_first(cluster: Cluster, other: Cluster) 
     assert encode_state(cluster.state) == encode_state(_refreshed(other))
 
 
-def test_a_request_that_was_overtaken_is_asked_again(cluster: Cluster, other: Cluster) -> None:
+def test_request_is_revalidated_after_concurrent_write(cluster: Cluster, other: Cluster) -> None:
     """Somebody else creates the Pod between the look at the log and the append."""
     asked = []
 
@@ -192,7 +194,7 @@ def test_a_request_that_was_overtaken_is_asked_again(cluster: Cluster, other: Cl
     assert [line.subjects for line in lines(cluster)] == [("Pod/default/a",)]
 
 
-def test_a_request_is_overtaken_once(cluster: Cluster, other: Cluster) -> None:
+def test_retry_of_overtaken_request_locks_out_other_writers(cluster: Cluster, other: Cluster) -> None:
     """Somebody else writes whenever the request is admitted, and has to wait for it the second time."""
     writes: list[Future[Any]] = []
 
@@ -207,7 +209,7 @@ def test_a_request_is_overtaken_once(cluster: Cluster, other: Cluster) -> None:
     assert encode_state(_refreshed(cluster)) == encode_state(_refreshed(other))
 
 
-def test_an_append_is_refused_where_the_log_has_moved_on(cluster: Cluster, other: Cluster) -> None:
+def test_append_from_stale_position_raises_position_conflict(cluster: Cluster, other: Cluster) -> None:
     other.apply([node("n")])
     with pytest.raises(PositionConflict):
         cluster.append([ev.SchedulerConfigured()], actor="user")
@@ -216,7 +218,7 @@ def test_an_append_is_refused_where_the_log_has_moved_on(cluster: Cluster, other
     assert cluster.state.position == 2
 
 
-def test_an_append_under_a_key_of_another_request_is_refused(cluster: Cluster) -> None:
+def test_reusing_idempotency_key_for_other_events_is_rejected(cluster: Cluster) -> None:
     cluster.append([ev.SchedulerConfigured()], actor="user", idempotency_key="k")
     with pytest.raises(IdempotencyMismatch):
         cluster.append([ev.SchedulerConfigured(retry="byClock")], actor="user", idempotency_key="k")
@@ -240,7 +242,7 @@ def test_listeners_hear_of_every_event_once_and_in_order(cluster: Cluster, other
     assert heard == [1, 2, 3, 4, 5, 6]
 
 
-def test_a_log_that_begins_late_can_come_to_a_cluster_in_use(
+def test_open_empty_cluster_picks_up_fork_saved_under_its_name(
     cluster: Cluster, shared_store: Store, stream: str, clock: VirtualClock
 ) -> None:
     """A fork is kept, or a window imported, under the name of a cluster that was empty when it was opened."""
@@ -258,7 +260,7 @@ def test_a_log_that_begins_late_can_come_to_a_cluster_in_use(
 # The past
 
 
-def test_the_state_at_any_position(cluster: Cluster) -> None:
+def test_state_at_restores_each_past_position_and_rejects_future(cluster: Cluster) -> None:
     states = []
     for number in range(4):
         cluster.apply([pod(f"p{number}")])
@@ -270,14 +272,14 @@ def test_the_state_at_any_position(cluster: Cluster) -> None:
         cluster.state_at(5)
 
 
-def test_a_state_of_the_past_is_ones_own(cluster: Cluster) -> None:
+def test_state_at_returns_independent_copy(cluster: Cluster) -> None:
     cluster.apply([pod("a")])
     cluster.state_at(1).pods.clear()
     assert "default/a" in cluster.state_at(1).pods
     assert "default/a" in cluster.state.pods
 
 
-def test_events_and_manifests_by_position(cluster: Cluster) -> None:
+def test_event_and_manifest_are_read_by_position_or_raise(cluster: Cluster) -> None:
     cluster.apply([pod("a")])
     cluster.append([ev.SchedulerConfigured()], actor="user")
     assert isinstance(cluster.event(1).payload, ev.PodAdded)
@@ -291,7 +293,7 @@ def test_events_and_manifests_by_position(cluster: Cluster) -> None:
 # What is shown
 
 
-def test_shown(cluster: Cluster) -> None:
+def test_cluster_gets_object_by_key_and_lists_sorted_by_namespace(cluster: Cluster) -> None:
     cluster.apply([pod("b"), pod("a"), pod("a", namespace="prod"), node("n")])
     assert cluster.get_object(POD, "default/never") is None
     found = cluster.get_object(POD, "default/a")
@@ -305,7 +307,7 @@ def test_shown(cluster: Cluster) -> None:
     assert cluster.list_objects(kind_named("workload")) == []
 
 
-def test_shown_as_of_a_position(cluster: Cluster) -> None:
+def test_objects_can_be_read_as_of_a_past_state(cluster: Cluster) -> None:
     cluster.apply([group("g", 1)])
     cluster.apply([group("g", 2), pod("a")])
     past = cluster.state_at(1)
@@ -339,7 +341,7 @@ def filled(cluster: Cluster) -> Cluster:
     return cluster
 
 
-def test_a_cluster_opens_with_a_snapshot_and_what_came_after(
+def test_open_loads_snapshot_and_folds_only_later_events(
     filled: Cluster, shared_store: Store, clock: VirtualClock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     save_snapshot(filled, shared_store, 3)
@@ -366,7 +368,7 @@ def test_a_cluster_opens_with_a_snapshot_and_what_came_after(
         pytest.param(lambda state: b"\x9c\x63" + state[2:], id="of another format"),
     ],
 )
-def test_a_snapshot_that_is_no_good_is_passed_over_and_said_so(
+def test_corrupt_snapshot_is_skipped_with_a_note(
     spoil: Callable[[bytes], bytes], filled: Cluster, shared_store: Store, clock: VirtualClock
 ) -> None:
     save_snapshot(filled, shared_store, 3, spoil(encode_state(filled.state_at(3))))
@@ -416,7 +418,7 @@ def test_the_larger_a_cluster_the_farther_apart_its_snapshots(
     assert sorted(set(after) - set(before)) == expected
 
 
-def test_a_backlog_moves_snapshots_apart(
+def test_backlog_of_pending_pods_increases_snapshot_interval(
     sqlite_store: Store, clock: VirtualClock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(folded_log, "SMALL_CLUSTER_SIZE", 10)
@@ -425,7 +427,7 @@ def test_a_backlog_moves_snapshots_apart(
     assert folded_log.snapshot_interval(cluster.state) == 2 * folded_log.SNAPSHOT_EVERY
 
 
-def test_a_log_with_a_wrong_byte_is_not_opened_where_it_is_verified(
+def test_open_with_verify_rejects_tampered_log(
     filled: Cluster, sqlite_store: Store, clock: VirtualClock
 ) -> None:
     cluster = Cluster.open(sqlite_store, "c", clock=clock)
@@ -456,12 +458,12 @@ def test_a_fold_that_fails_half_way_leaves_no_half_state(
     assert list(cluster.state.node_records) == ["a", "b"]
 
 
-def test_a_stream_that_is_not_there_is_an_empty_cluster(cluster: Cluster) -> None:
+def test_missing_stream_opens_as_empty_cluster(cluster: Cluster) -> None:
     assert encode_state(cluster.state) == encode_state(State())
     assert cluster.log.head().position == 0
 
 
-def test_who_looks_at_the_past_leaves_a_snapshot(
+def test_reading_past_state_saves_snapshot_near_that_position(
     shared_store: Store, stream: str, cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for index in range(50):
@@ -478,7 +480,7 @@ def test_who_looks_at_the_past_leaves_a_snapshot(
     assert kept.positions() == [30, 20]
 
 
-def test_the_past_can_be_looked_at_where_nothing_can_be_written(
+def test_past_state_can_be_read_while_store_is_write_locked(
     sqlite_path: Path, monkeypatch: pytest.MonkeyPatch, clock: VirtualClock
 ) -> None:
     store = open_store(str(sqlite_path), create=False)

@@ -1,4 +1,4 @@
-"""A cluster is configured by a whole document, or not at all; what was decided by it can be decided again."""
+"""A configuration is applied as a whole or not at all, and decisions made under it can be replayed."""
 
 import pytest
 from hypothesis import given
@@ -13,9 +13,9 @@ from ganger.store.engine import Store
 from ganger.testing.profiles import profiles
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from support.objects.books import Lines, MemoryCluster, lines_of, missed_retries
 from support.objects.build import VIRTUAL_START_US, Manifest, node
-from support.objects.strategies import Action, actions, books, perform
+from support.objects.memory_clusters import Lines, MemoryCluster, lines_of, missed_retries
+from support.objects.strategies import Action, actions, default_clusters, perform
 
 
 @pytest.fixture
@@ -31,7 +31,7 @@ def document(**fields: object) -> Manifest:
     }
 
 
-def test_a_configuration_is_one_event_and_only_where_it_changes_something(cluster: Cluster) -> None:
+def test_configure_logs_one_event_only_if_configuration_changes(cluster: Cluster) -> None:
     lean = document(ganger={"siblings": "lean"}, parallelism=4)
     outcome = cluster.configure(lean, actor="alice")
     assert (outcome.change, outcome.object) == ("configured", dump_configuration(cluster.state.config))
@@ -41,20 +41,20 @@ def test_a_configuration_is_one_event_and_only_where_it_changes_something(cluste
     assert [line.type for line in cluster.log.read()] == ["SchedulerConfigured"]
 
 
-def test_what_a_document_leaves_out_gets_its_default(cluster: Cluster) -> None:
+def test_fields_omitted_from_configuration_reset_to_defaults(cluster: Cluster) -> None:
     cluster.configure(document(podMaxBackoffSeconds=60, ganger={"retry": "byClock"}))
     cluster.configure(document(podInitialBackoffSeconds=2))
     assert cluster.state.config == SchedulerConfigured(initial_backoff_us=2_000_000)
 
 
-def test_a_dry_run_changes_nothing(cluster: Cluster) -> None:
+def test_configure_dry_run_returns_result_without_logging(cluster: Cluster) -> None:
     outcome = cluster.configure(document(podMaxBackoffSeconds=60), dry_run=True)
     assert outcome.object is not None
     assert (outcome.change, outcome.object["podMaxBackoffSeconds"]) == ("configured", 60)
     assert cluster.log.head().position == 0
 
 
-def test_a_refusal_changes_nothing(cluster: Cluster) -> None:
+def test_invalid_configuration_leaves_log_and_config_unchanged(cluster: Cluster) -> None:
     cluster.apply([node("n")])
     with pytest.raises(Invalid):
         cluster.configure(document(podMaxBackoffSeconds=60, extenders=[{}]))
@@ -62,8 +62,8 @@ def test_a_refusal_changes_nothing(cluster: Cluster) -> None:
     assert cluster.state.config == SchedulerConfigured()
 
 
-@given(books(), st.lists(profiles(), min_size=1, max_size=3), st.lists(actions(), max_size=8))
-def test_a_log_with_configurations_decides_the_same_again(
+@given(default_clusters(), st.lists(profiles(), min_size=1, max_size=3), st.lists(actions(), max_size=8))
+def test_log_with_configuration_changes_replays_without_divergence(
     book: MemoryCluster, several: list[Profile], does: list[Action]
 ) -> None:
     for profile in several:

@@ -1,4 +1,4 @@
-"""The worker: one thing after the other, each decision on a world that it saw."""
+"""The worker takes one step at a time, and commits a decision only if its inputs are unchanged."""
 
 from collections.abc import Callable
 from itertools import count
@@ -28,8 +28,8 @@ from ganger.worker import cycle_worker
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
-from support.objects.books import missed_retries
 from support.objects.build import VIRTUAL_START_US, Manifest, group, node, pod
+from support.objects.memory_clusters import missed_retries
 from support.objects.strategies import CLASSES, Action, actions, perform
 from support.suite.rounds import rounds
 
@@ -53,7 +53,7 @@ class Writer:
         return self.cluster.new_batch().get(kind, key)
 
 
-class SearchContext:
+class WorkerSetup:
     """A worker on a stream of its own, with writers beside it."""
 
     def __init__(self, store: Store, *manifests: Manifest) -> None:
@@ -92,9 +92,9 @@ class SearchContext:
 
 
 @pytest.fixture
-def context(store: Store) -> Callable[..., SearchContext]:
-    """Makes scenes on either store."""
-    return lambda *manifests: SearchContext(store, *manifests)
+def context(store: Store) -> Callable[..., WorkerSetup]:
+    """Create a `WorkerSetup` on either store."""
+    return lambda *manifests: WorkerSetup(store, *manifests)
 
 
 GANG = [group("g", 2), pod("g-0", cpu="1", group="g"), pod("g-1", cpu="1", group="g")]
@@ -103,7 +103,9 @@ GANG = [group("g", 2), pod("g-0", cpu="1", group="g"), pod("g-1", cpu="1", group
 # One thing after the other
 
 
-def test_a_step_is_a_decision_or_what_nodes_do(context: Callable[..., SearchContext]) -> None:
+def test_worker_step_is_one_scheduling_decision_or_kubelet_update(
+    context: Callable[..., WorkerSetup],
+) -> None:
     at = context(node("n", cpu="2"), *GANG)
     assert at.worker.step()
     assert at.types()[4:] == ["GroupAttempted", "PodBound", "PodBound"]
@@ -114,7 +116,7 @@ def test_a_step_is_a_decision_or_what_nodes_do(context: Callable[..., SearchCont
 
 
 def test_a_decision_is_one_batch_by_the_scheduler_with_its_cause(
-    context: Callable[..., SearchContext],
+    context: Callable[..., WorkerSetup],
 ) -> None:
     at = context(node("n", cpu="2"), *GANG)
     at.worker.step()
@@ -125,7 +127,7 @@ def test_a_decision_is_one_batch_by_the_scheduler_with_its_cause(
     assert {line.at for line in lines} == {VIRTUAL_START_US}
 
 
-def test_next_due(context: Callable[..., SearchContext]) -> None:
+def test_next_due_gives_time_of_next_attempt_backoff_or_pod_end(context: Callable[..., WorkerSetup]) -> None:
     at = context(node("n", cpu="1"))
     assert at.worker.next_due() is None
     at.writer.apply([group("g", 1), pod("g-0", cpu="2", group="g")])
@@ -142,8 +144,8 @@ def test_next_due(context: Callable[..., SearchContext]) -> None:
     assert at.worker.next_due() == VIRTUAL_START_US + SECOND
 
 
-def test_advance_does_what_falls_due_and_stops_where_it_was_told(
-    context: Callable[..., SearchContext],
+def test_advance_runs_due_work_and_stops_at_given_time(
+    context: Callable[..., WorkerSetup],
 ) -> None:
     run = {"ganger.dev/run-seconds": "10"}
     at = context(node("n", cpu="1"), pod("a", cpu="1", annotations=run), pod("b", cpu="1", annotations=run))
@@ -156,7 +158,7 @@ def test_advance_does_what_falls_due_and_stops_where_it_was_told(
     at.assert_sound()
 
 
-def test_settled_is_when_time_would_move_nothing(context: Callable[..., SearchContext]) -> None:
+def test_settle_does_not_advance_clock_if_nothing_is_due(context: Callable[..., WorkerSetup]) -> None:
     at = context(node("n", cpu="1"), group("g", 1), pod("g-0", cpu="2", group="g"), pod("p", gates=["x/y"]))
     at.worker.settle(at.clock)
     assert at.clock.now() == VIRTUAL_START_US
@@ -164,7 +166,9 @@ def test_settled_is_when_time_would_move_nothing(context: Callable[..., SearchCo
     assert len(at.attempts()) == 1
 
 
-def test_settled_is_when_incomplete_trees_have_spoken(context: Callable[..., SearchContext]) -> None:
+def test_settle_waits_until_pod_with_missing_group_gets_its_condition(
+    context: Callable[..., WorkerSetup],
+) -> None:
     at = context(pod("g-0", group="g"))
     assert "conditions" not in at.cluster.get_object(kind_named("pod"), "default/g-0")["status"]
     at.worker.settle(at.clock)
@@ -188,7 +192,7 @@ def test_settled_is_when_incomplete_trees_have_spoken(context: Callable[..., Sea
     assert len(at.attempts()) == 0
 
 
-def test_time_does_not_go_back_in_the_log(context: Callable[..., SearchContext]) -> None:
+def test_time_does_not_go_back_in_the_log(context: Callable[..., WorkerSetup]) -> None:
     at = context(node("n"), pod("a"))
     at.worker.settle(at.clock)
     slow = Cluster.open(at.store, at.stream, clock=VirtualClock(VIRTUAL_START_US - 3600 * SECOND))
@@ -220,7 +224,7 @@ def meanwhile(monkeypatch: pytest.MonkeyPatch) -> Callable[[Callable[[], object]
     return install
 
 
-Happening = Callable[[SearchContext], object]
+Happening = Callable[[WorkerSetup], object]
 
 
 def busy() -> list[Manifest]:
@@ -251,8 +255,8 @@ IRRELEVANT: dict[str, Happening] = {
 
 @pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("happens", IRRELEVANT.values(), ids=IRRELEVANT)
-def test_who_writes_of_other_things_never_makes_it_start_again(
-    happens: Happening, context: Callable[..., SearchContext], meanwhile: Callable[..., list[Decision]]
+def test_unrelated_concurrent_write_does_not_invalidate_decision(
+    happens: Happening, context: Callable[..., WorkerSetup], meanwhile: Callable[..., list[Decision]]
 ) -> None:
     at = context(*busy())
     at.worker._step_simulated_components()
@@ -268,7 +272,7 @@ def test_who_writes_of_other_things_never_makes_it_start_again(
     at.assert_sound()
 
 
-def configure(at: SearchContext) -> None:
+def configure(at: WorkerSetup) -> None:
     at.writer.cluster.refresh()
     at.writer.cluster.append([ev.SchedulerConfigured(initial_backoff_us=2 * SECOND)], actor="user")
 
@@ -294,10 +298,10 @@ RELEVANT: dict[str, tuple[Happening, str]] = {
 
 @pytest.mark.sampled(every=5)
 @pytest.mark.parametrize(("happens", "expected"), RELEVANT.values(), ids=RELEVANT)
-def test_what_it_relied_on_changed_so_it_decides_again(
+def test_relevant_concurrent_write_discards_decision_for_a_new_one(
     happens: Happening,
     expected: str,
-    context: Callable[..., SearchContext],
+    context: Callable[..., WorkerSetup],
     meanwhile: Callable[..., list[Decision]],
 ) -> None:
     at = context(*busy())
@@ -324,7 +328,7 @@ def test_what_it_relied_on_changed_so_it_decides_again(
     at.assert_sound()
 
 
-def _whatever_others_write(at: SearchContext, first: list[Action], moves: list[Action]) -> None:
+def _check_concurrent_writes(at: WorkerSetup, first: list[Action], moves: list[Action]) -> None:
     for action in first:
         perform(action, at.writer)
     left = iter(moves)
@@ -346,15 +350,15 @@ def _whatever_others_write(at: SearchContext, first: list[Action], moves: list[A
     assert replay(StoredLog(at.cluster.log)).same
 
 
-def test_whatever_others_write_between_decision_and_commit(shared_store: Store) -> None:
+def test_log_stays_consistent_under_any_write_between_decision_and_commit(shared_store: Store) -> None:
     """Each decision finds that somebody wrote while it was made."""
     on_a_server = shared_store.url.get_backend_name() != "sqlite"
 
     @given(st.lists(actions(), min_size=3, max_size=10), st.lists(actions(), min_size=1, max_size=6))
     @settings(max_examples=rounds(2 if on_a_server else 10, ci=100))
     def holds(first: list[Action], moves: list[Action]) -> None:
-        _whatever_others_write(
-            SearchContext(shared_store, *CLASSES, node("n0", cpu="4"), *GANG), first, moves
+        _check_concurrent_writes(
+            WorkerSetup(shared_store, *CLASSES, node("n0", cpu="4"), *GANG), first, moves
         )
 
     holds()
@@ -364,7 +368,7 @@ def test_whatever_others_write_between_decision_and_commit(shared_store: Store) 
 
 
 @pytest.fixture
-def two(context: Callable[..., SearchContext]) -> tuple[SearchContext, Worker, Worker]:
+def two(context: Callable[..., WorkerSetup]) -> tuple[WorkerSetup, Worker, Worker]:
     """A worker that was taken for dead while it was asleep, and the one that took over."""
     at = context(node("n", cpu="2"), *GANG)
     old = acquire(at.store, at.stream, "old")
@@ -375,7 +379,7 @@ def two(context: Callable[..., SearchContext]) -> tuple[SearchContext, Worker, W
     return at, asleep, Worker(Cluster.open(at.store, at.stream, clock=at.clock), epoch=new.epoch)
 
 
-def test_a_worker_that_lost_its_lease_decides_nothing(two: tuple[SearchContext, Worker, Worker]) -> None:
+def test_a_worker_that_lost_its_lease_decides_nothing(two: tuple[WorkerSetup, Worker, Worker]) -> None:
     at, asleep, active = two
     head = at.cluster.log.head()
     with pytest.raises(StaleEpoch):
@@ -387,7 +391,9 @@ def test_a_worker_that_lost_its_lease_decides_nothing(two: tuple[SearchContext, 
     at.assert_sound()
 
 
-def test_nor_do_its_nodes_act(two: tuple[SearchContext, Worker, Worker]) -> None:
+def test_worker_that_lost_its_lease_writes_no_kubelet_updates(
+    two: tuple[WorkerSetup, Worker, Worker],
+) -> None:
     at, asleep, active = two
     active.step()  # the binding; what nodes do about it comes next
     head = at.cluster.log.head()
@@ -397,7 +403,7 @@ def test_nor_do_its_nodes_act(two: tuple[SearchContext, Worker, Worker]) -> None
 
 
 def test_a_decision_made_before_the_lease_was_lost_is_fenced_off(
-    two: tuple[SearchContext, Worker, Worker],
+    two: tuple[WorkerSetup, Worker, Worker],
 ) -> None:
     at, asleep, _ = two
     decision = decide(at.state, at.clock.now())
@@ -407,7 +413,7 @@ def test_a_decision_made_before_the_lease_was_lost_is_fenced_off(
     assert at.attempts() == []
 
 
-def test_a_worker_that_gave_its_lease_back_is_fenced_off_too(context: Callable[..., SearchContext]) -> None:
+def test_a_worker_that_gave_its_lease_back_is_fenced_off_too(context: Callable[..., WorkerSetup]) -> None:
     at = context(node("n", cpu="2"), *GANG)
     lease = acquire(at.store, at.stream, "me")
     worker = Worker(at.cluster, epoch=lease.epoch)
@@ -417,7 +423,7 @@ def test_a_worker_that_gave_its_lease_back_is_fenced_off_too(context: Callable[.
         worker.step()
 
 
-def test_two_that_decide_the_same_commit_it_once(context: Callable[..., SearchContext]) -> None:
+def test_same_decision_of_two_workers_is_committed_only_once(context: Callable[..., WorkerSetup]) -> None:
     """Without leases: the commit's own check is enough to keep the log sound."""
     at = context(node("n", cpu="2"), *GANG)
     other = Cluster.open(at.store, at.stream, clock=at.clock)
@@ -432,7 +438,9 @@ def test_two_that_decide_the_same_commit_it_once(context: Callable[..., SearchCo
     at.assert_sound()
 
 
-def test_two_workers_without_leases_take_turns(context: Callable[..., SearchContext]) -> None:
+def test_two_workers_without_leases_bind_whole_gangs_without_overcommit(
+    context: Callable[..., WorkerSetup],
+) -> None:
     gangs = [
         each
         for name in "abcdef"

@@ -1,4 +1,4 @@
-"""What goes wrong with one request is that caller's alone, at whatever stage it does."""
+"""A request that fails, at any step, affects only its own caller."""
 
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -36,7 +36,7 @@ def _raises_late(batch: Batch, name: str) -> RequestOutcome:
     raise RecursionError(name)
 
 
-def _with(payload: Callable[[str], ev.Payload]) -> Callable[[Batch, str], RequestOutcome]:
+def _appending(payload: Callable[[str], ev.Payload]) -> Callable[[Batch, str], RequestOutcome]:
     def admit(batch: Batch, name: str) -> RequestOutcome:
         outcome = batch.create(node(name), namespace=None)
         batch.payloads.append(payload(name))
@@ -58,10 +58,10 @@ def _is_shown_wrongly(batch: Batch, name: str) -> RequestOutcome:
 LOST: dict[str, Callable[[Batch, str], RequestOutcome]] = {
     "is not admitted": _raises,
     "is admitted in part": _raises_late,
-    "cannot be encoded": _with(lambda name: ev.NodeDeleted(key="\ud800", uid=name)),
+    "cannot be encoded": _appending(lambda name: ev.NodeDeleted(key="\ud800", uid=name)),
     "has what PostgreSQL has not": _names_nul,
-    "cannot have happened": _with(lambda name: ev.NodeDeleted(key=f"no-{name}", uid="u")),
-    "cannot be read": _with(lambda name: ev.PodAdded(key=f"default/{name}", object=msgspec.Raw(b"[]"))),
+    "cannot have happened": _appending(lambda name: ev.NodeDeleted(key=f"no-{name}", uid="u")),
+    "cannot be read": _appending(lambda name: ev.PodAdded(key=f"default/{name}", object=msgspec.Raw(b"[]"))),
 }
 """Stages at which a request can fail that leaves nothing."""
 KEPT = {"cannot be shown": _is_shown_wrongly}
@@ -71,17 +71,19 @@ KINDS = LOST | KEPT | GOOD
 
 @pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("kind", KINDS)
-def test_one_that_fails_is_alone(store: Store, kind: str) -> None:
-    _check(store, ["is good", kind, "is good"])
+def test_failing_request_does_not_affect_others_in_its_transaction(store: Store, kind: str) -> None:
+    _check_requests(store, ["is good", kind, "is good"])
 
 
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(kinds=st.lists(st.sampled_from([*KINDS, "is good"]), min_size=1, max_size=8))
-def test_exactly_the_good_ones_succeed(sqlite_store: Store, kinds: list[str]) -> None:
-    _check(sqlite_store, kinds)
+def test_exactly_the_valid_requests_succeed_in_any_mix_of_faults(
+    sqlite_store: Store, kinds: list[str]
+) -> None:
+    _check_requests(sqlite_store, kinds)
 
 
-def _check(store: Store, kinds: list[str]) -> None:
+def _check_requests(store: Store, kinds: list[str]) -> None:
     cluster = Cluster.open(store, "default", clock=VirtualClock(VIRTUAL_START_US))
     before = set(cluster.state.node_records)
     names = {f"n{len(before)}-{number}": kind for number, kind in enumerate(kinds)}
@@ -102,7 +104,7 @@ def _check(store: Store, kinds: list[str]) -> None:
     assert encode_state(again.state) == encode_state(cluster.state)
 
 
-def test_what_no_state_could_follow_is_said(sqlite_store: Store) -> None:
+def test_event_that_cannot_be_folded_is_rejected_and_not_logged(sqlite_store: Store) -> None:
     cluster = Cluster.open(sqlite_store, "default", clock=VirtualClock(VIRTUAL_START_US))
     cluster.apply([pod("p")])
 
@@ -114,7 +116,7 @@ def test_what_no_state_could_follow_is_said(sqlite_store: Store) -> None:
     assert cluster.log.head().position == 1
 
 
-def test_a_snapshot_that_cannot_be_kept_fails_no_request(
+def test_failed_snapshot_save_does_not_fail_the_request(
     sqlite_store: Store, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The request is durable by then."""
@@ -130,7 +132,7 @@ def test_a_snapshot_that_cannot_be_kept_fails_no_request(
 
 
 @pytest.mark.parametrize("written", [False, True], ids=["nothing was written", "all was written"])
-def test_a_commit_that_fails_leaves_the_state_of_the_log(
+def test_state_matches_log_after_connection_loss_during_commit(
     written: bool, store: Store, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Whoever loses the connection in a commit cannot know whether that was done."""

@@ -12,7 +12,7 @@ from ganger.domain.kube.times import parse_rfc3339
 from ganger.store.engine import Store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from support.comparing.recorded_changes import Change, Observation, RecordedChange, facts_in, take
+from support.comparing.recorded_changes import Change, Observation, RecordedChange, facts_in, import_changes
 from support.objects.build import Manifest, group, node, pod
 
 CREATED = "2026-11-30T04:12:41Z"
@@ -29,7 +29,7 @@ def seen(change: Change, manifest: Manifest, status: Any = None, **metadata: Any
     return Observation(manifest["kind"], change, body)
 
 
-def told(*observations: Observation) -> list[tuple[int, str, str]]:
+def fact_rows(*observations: Observation) -> list[tuple[int, str, str]]:
     """The facts in `observations`: place, change, subject."""
     return [(fact.index, fact.change, f"{fact.kind.name}/{fact.key}") for fact in facts_in(observations)]
 
@@ -144,13 +144,13 @@ ADDED = (0, "ADDED", "Pod/default/a")
         ),
     ],
 )
-def test_only_what_came_from_outside_is_a_fact(
+def test_import_takes_user_changes_and_skips_scheduler_effects(
     observations: list[Observation], facts: list[tuple[int, str, str]]
 ) -> None:
-    assert told(*observations) == facts
+    assert fact_rows(*observations) == facts
 
 
-def test_a_manifest_is_what_was_asked_for() -> None:
+def test_imported_manifest_omits_binding_conditions_and_resource_version() -> None:
     status = {"phase": "Failed", **BOUND}
     added, ended = facts_in(
         [
@@ -167,14 +167,14 @@ def test_a_manifest_is_what_was_asked_for() -> None:
     }
 
 
-def test_a_pod_that_was_on_its_node_from_the_start_is_there() -> None:
+def test_pod_first_seen_bound_is_imported_with_its_node_and_phase() -> None:
     (fact,) = facts_in([seen("ADDED", A_BOUND, {"phase": "Running", **BOUND})])
     assert fact.manifest is not None
     assert fact.manifest["spec"]["nodeName"] == "n1"
     assert fact.manifest["status"] == {"phase": "Running"}
 
 
-def test_time_is_the_latest_that_was_shown() -> None:
+def test_imported_change_gets_latest_timestamp_seen_so_far() -> None:
     event = {
         "metadata": {"name": "a.1", "namespace": "default", "creationTimestamp": CREATED},
         "eventTime": "2026-11-30T04:12:45.250000Z",
@@ -213,7 +213,7 @@ def test_facts_are_imported_as_one_batch(cluster: Cluster) -> None:
         ),
         seen("DELETED", A, uid="a", resourceVersion="11"),
     )
-    assert take(cluster, facts) == []
+    assert import_changes(cluster, facts) == []
     assert [type(cluster.event(at).payload).__name__ for at in range(1, 6)] == [
         "NodeAdded",
         "PodGroupAdded",
@@ -229,17 +229,17 @@ def test_facts_are_imported_as_one_batch(cluster: Cluster) -> None:
     assert metadata["finalizers"] == [PROTECTION_FINALIZER]
 
 
-def test_facts_about_what_is_not_there_are_told(cluster: Cluster) -> None:
+def test_import_skips_and_returns_changes_to_unknown_objects(cluster: Cluster) -> None:
     facts = facts_of(
         seen("ADDED", A, uid="a"), seen("MODIFIED", pod("b", cpu=100), uid="b"), seen("DELETED", G, uid="g")
     )
-    assert take(cluster, facts) == facts[1:]
+    assert import_changes(cluster, facts) == facts[1:]
     assert cluster.get_object(POD, "default/a") is not None
     assert cluster.get_object(POD, "default/b") is None
 
 
-def test_nothing_is_imported_if_something_is_refused(cluster: Cluster) -> None:
+def test_nothing_is_imported_if_one_object_is_invalid(cluster: Cluster) -> None:
     wrong = {**A, "spec": {"containers": []}}
     with pytest.raises(Refused, match=r"spec\.containers: Required value"):
-        take(cluster, facts_of(seen("ADDED", node("n1")), seen("ADDED", wrong)))
+        import_changes(cluster, facts_of(seen("ADDED", node("n1")), seen("ADDED", wrong)))
     assert cluster.state.position == 0

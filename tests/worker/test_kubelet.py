@@ -7,8 +7,8 @@ from ganger.domain.log import events as ev
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.testing.manifests import priority_class
 from ganger.worker.kubelet import Kubelet
-from support.objects.books import MemoryCluster
 from support.objects.build import VIRTUAL_START_US, Manifest, group, node, pod
+from support.objects.memory_clusters import MemoryCluster
 
 RUN = "ganger.dev/run-seconds"
 
@@ -35,7 +35,7 @@ def test_a_bound_pod_runs_at_once() -> None:
     assert book.kubelet.next_due(book.state) is None
 
 
-def test_a_pod_ends_when_its_time_is_over() -> None:
+def test_pod_succeeds_after_its_run_seconds_annotation() -> None:
     book = MemoryCluster(node("n"), pod("a", annotations={RUN: "120"})).decide().run_kubelet_and_controllers()
     assert book.kubelet.next_due(book.state) == VIRTUAL_START_US + 120 * SECOND
     assert phase(after(book, 119)) == "Running"
@@ -46,13 +46,13 @@ def test_a_pod_ends_when_its_time_is_over() -> None:
 @pytest.mark.parametrize(
     ("run", "ended"), [({}, "Failed"), ({RUN: "61"}, "Failed"), ({RUN: "60"}, "Succeeded")]
 )
-def test_a_pod_ends_at_its_deadline(run: dict[str, str], ended: str) -> None:
+def test_pod_fails_at_active_deadline_unless_it_finishes_by_then(run: dict[str, str], ended: str) -> None:
     book = after(MemoryCluster(node("n"), pod("a", annotations=run, activeDeadlineSeconds=60)), 500)
     assert phase(after(book.decide().run_kubelet_and_controllers(), 59)) == "Running"
     assert phase(after(book, 1)) == ended
 
 
-def test_a_pod_without_a_run_time_runs_on() -> None:
+def test_pod_without_run_seconds_runs_forever() -> None:
     book = MemoryCluster(node("n"), pod("a")).decide().run_kubelet_and_controllers()
     assert phase(after(book, 10**7)) == "Running"
 
@@ -69,7 +69,7 @@ def _low(grace: int | None, *, held: bool = False, **status: str) -> Manifest:
     return {**made, "status": status} if status else made
 
 
-def _ends(book: MemoryCluster) -> tuple[int | None, str | None]:
+def _run_to_end(book: MemoryCluster) -> tuple[int | None, str | None]:
     """After how many seconds the last thing happens to the Pod `a`, and its phase then."""
     began, seconds = book.now, None
     while (due := book.kubelet.next_due(book.state)) is not None:
@@ -94,24 +94,26 @@ GRACES = [
 
 @pytest.mark.parametrize(("own", "asked", "seconds"), GRACES)
 @pytest.mark.parametrize("status", [{}, {"phase": "Running"}], ids=["started here", "applied as running"])
-def test_what_a_user_deletes(own: int | None, asked: int | None, seconds: int, status: dict) -> None:
+def test_deleted_pod_is_removed_after_its_non_default_grace_period(
+    own: int | None, asked: int | None, seconds: int, status: dict
+) -> None:
     book = MemoryCluster(node("n"), _low(own, **status)).run_kubelet_and_controllers()
     book.delete("Pod", "default/a", grace=asked)
     if (own, asked) == (0, None):
         assert phase(book) is None  # the API server is done with it
     else:
-        assert _ends(book) == (seconds, None)
+        assert _run_to_end(book) == (seconds, None)
 
 
 @pytest.mark.parametrize(("own", "asked", "seconds"), GRACES)
 @pytest.mark.parametrize("status", [{}, {"phase": "Running"}], ids=["started here", "applied as running"])
-def test_what_a_user_deletes_and_finalizers_keep(
+def test_deleted_pod_with_finalizer_fails_and_stays_unless_forced(
     own: int | None, asked: int | None, seconds: int, status: dict
 ) -> None:
     """It has ended, and uses nothing; of a forced deletion nothing is reported, so that it keeps its room."""
     book = MemoryCluster(node("n"), _low(own, held=True, **status)).run_kubelet_and_controllers()
     book.delete("Pod", "default/a", grace=asked)
-    assert _ends(book) == ((None, "Running") if (own, asked) == (0, None) else (seconds, "Failed"))
+    assert _run_to_end(book) == ((None, "Running") if (own, asked) == (0, None) else (seconds, "Failed"))
 
 
 @pytest.mark.parametrize(
@@ -125,7 +127,7 @@ def test_what_a_user_deletes_and_finalizers_keep(
     ],
 )
 @pytest.mark.parametrize("held", [False, True], ids=["", "finalizers"])
-def test_a_victim_has_its_whole_grace_period(own: int | None, seconds: int, held: bool) -> None:
+def test_preemption_victim_runs_for_its_whole_grace_period(own: int | None, seconds: int, held: bool) -> None:
     book = MemoryCluster(
         priority_class("high", 100), node("n", cpu="1"), _low(own, held=held)
     ).run_kubelet_and_controllers()
@@ -133,7 +135,10 @@ def test_a_victim_has_its_whole_grace_period(own: int | None, seconds: int, held
     book.decide()
     assert book.state.pods["default/a"].disruption is not None
     forced = held and own == 0
-    assert _ends(book) == (None if forced else seconds, "Running" if forced else "Failed" if held else None)
+    assert _run_to_end(book) == (
+        None if forced else seconds,
+        "Running" if forced else "Failed" if held else None,
+    )
 
 
 def test_a_victim_ends_early_when_its_work_is_done() -> None:
@@ -142,7 +147,7 @@ def test_a_victim_ends_early_when_its_work_is_done() -> None:
     book = MemoryCluster(priority_class("high", 100), node("n", cpu="1"), low).run_kubelet_and_controllers()
     after(book, 40).apply([pod("boss", cpu="1", priorityClassName="high")])
     book.decide()
-    assert _ends(book) == (10, None)
+    assert _run_to_end(book) == (10, None)
 
 
 STOPPING = {"deletionTimestamp": "2026-01-01T00:00:20Z", "deletionGracePeriodSeconds": 30}
@@ -174,20 +179,20 @@ STOPPING = {"deletionTimestamp": "2026-01-01T00:00:20Z", "deletionGracePeriodSec
         ),
     ],
 )
-def test_what_a_manifest_states(
+def test_kubelet_continues_from_phase_and_deletion_stated_in_manifest(
     metadata: dict, status: dict, on: str | None, outcome: tuple[int | None, str | None]
 ) -> None:
     made = pod("a", node=on)
     book = MemoryCluster(node("n"), {**made, "metadata": made["metadata"] | metadata, "status": status})
-    assert _ends(book) == outcome
+    assert _run_to_end(book) == outcome
 
 
-def test_a_deletion_that_was_stated_can_be_asked_for_again() -> None:
+def test_pod_applied_as_terminating_can_be_deleted_with_new_grace_period() -> None:
     made = pod("a", node="n")
     made["metadata"] |= STOPPING | {"finalizers": HELD}
     book = MemoryCluster(node("n"), {**made, "status": {"phase": "Running"}})
     book.delete("Pod", "default/a", grace=5)
-    assert _ends(book) == (5, "Failed")
+    assert _run_to_end(book) == (5, "Failed")
 
 
 @pytest.mark.parametrize("noticed", [True, False], ids=["in the meantime looked", "not looked"])
@@ -201,7 +206,7 @@ def test_a_pod_that_was_stopping_ends_when_its_node_comes_back(noticed: bool) ->
     assert phase(after(book, 20)) is None
 
 
-def test_what_a_user_reads_and_writes_back_states_nothing_new() -> None:
+def test_reapplying_terminating_pod_does_not_change_its_end_time() -> None:
     """The manifest of a Pod that is being deleted says so; somebody changes a label of it."""
     book = MemoryCluster(node("n"), _low(5, held=True)).run_kubelet_and_controllers()
     book.now += 300_000
@@ -210,14 +215,14 @@ def test_what_a_user_reads_and_writes_back_states_nothing_new() -> None:
     assert found is not None
     found["metadata"]["labels"] = {"a": "b"}
     book.apply([found])
-    assert _ends(book) == (5, "Failed")
+    assert _run_to_end(book) == (5, "Failed")
 
 
 FOREVER = 2**63 - 1
 
 
 @pytest.mark.parametrize("asked", [None, FOREVER])
-def test_a_grace_beyond_the_end_of_time_is_no_end(asked: int | None) -> None:
+def test_pod_with_maximum_int64_grace_period_never_ends(asked: int | None) -> None:
     book = (
         MemoryCluster(node("n"), pod("a", terminationGracePeriodSeconds=FOREVER))
         .decide()
@@ -230,7 +235,7 @@ def test_a_grace_beyond_the_end_of_time_is_no_end(asked: int | None) -> None:
 
 
 @pytest.mark.parametrize("seconds", ["9" * 10, "9" * 11, "9" * 5000, "1.5", "-1", "soon", "", "٣"])
-def test_a_run_time_that_cannot_be_followed_is_without_end(seconds: str) -> None:
+def test_invalid_or_huge_run_seconds_means_pod_never_ends(seconds: str) -> None:
     book = (
         MemoryCluster(node("n"), pod("a", annotations={RUN: seconds})).decide().run_kubelet_and_controllers()
     )
@@ -241,7 +246,7 @@ def test_a_run_time_that_cannot_be_followed_is_without_end(seconds: str) -> None
     )
 
 
-def test_a_deletion_may_be_shortened_later() -> None:
+def test_second_delete_can_shorten_grace_period() -> None:
     book = (
         MemoryCluster(node("n"), pod("a", terminationGracePeriodSeconds=600))
         .decide()
@@ -252,7 +257,7 @@ def test_a_deletion_may_be_shortened_later() -> None:
     assert phase(after(book, 3)) is None
 
 
-def test_a_pod_with_finalizers_ends_and_stays() -> None:
+def test_deleted_pod_stays_failed_until_its_finalizer_is_removed() -> None:
     held = pod("a")
     held["metadata"]["finalizers"] = ["example.com/held"]
     book = MemoryCluster(node("n"), held).decide().run_kubelet_and_controllers()
@@ -286,7 +291,7 @@ def test_a_pod_starts_when_its_node_comes_back(noticed: bool) -> None:
     assert (phase(book, "a"), phase(book, "b")) == ("Running", "Running")
 
 
-def test_a_new_kubelet_finds_what_is_not_finished() -> None:
+def test_restarted_kubelet_resumes_pending_starts_and_ends_of_pods() -> None:
     book = MemoryCluster(
         node("n"), pod("a"), pod("b", annotations={RUN: "60"}), pod("c", node="gone")
     ).decide()
@@ -296,7 +301,7 @@ def test_a_new_kubelet_finds_what_is_not_finished() -> None:
     assert Kubelet(book.state).next_due(book.state) == VIRTUAL_START_US + 60 * SECOND
 
 
-def test_what_is_due_together_is_one_batch() -> None:
+def test_pods_due_at_same_time_are_updated_together() -> None:
     book = MemoryCluster(node("n"), *[pod(f"p{number}") for number in range(5)]).decide()
     before = len(book.events)
     book.run_kubelet_and_controllers()
@@ -305,7 +310,7 @@ def test_what_is_due_together_is_one_batch() -> None:
     assert {event.at for event in book.events[before:]} == {VIRTUAL_START_US}
 
 
-def test_the_last_member_that_ends_lets_its_group_go() -> None:
+def test_terminating_group_is_removed_when_its_last_member_ends() -> None:
     members = [pod(f"g-{number}", group="g", annotations={RUN: str(10 + number)}) for number in range(2)]
     book = MemoryCluster(node("n"), group("g", 2), *members).decide().run_kubelet_and_controllers()
     book.delete("PodGroup", "default/g")
@@ -317,7 +322,7 @@ def test_the_last_member_that_ends_lets_its_group_go() -> None:
     assert isinstance(book.events[-1].payload, ev.PodGroupDeleted)
 
 
-def test_a_binding_that_failed_is_started_once_it_is_made_again() -> None:
+def test_pod_with_failed_binding_starts_only_after_it_is_bound_again() -> None:
     book = MemoryCluster(node("n"), pod("a")).decide()
     uid = book.state.pods["default/a"].uid
     book.append(ev.BindingFailed(pod="default/a", uid=uid, node="n", message="no"))

@@ -3,8 +3,8 @@
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.worker.object_views import as_api_object, record_of, records_of
-from support.objects.books import MemoryCluster
 from support.objects.build import group, node, pod
+from support.objects.memory_clusters import MemoryCluster
 from support.objects.strategies import priority_class
 
 NEW_YEAR = "2026-01-01T00:00:00Z"
@@ -16,7 +16,7 @@ def shown(book: MemoryCluster, kind: str, key: str) -> dict:
     return as_api_object(record, book.manifest_at(record.manifest))
 
 
-def test_a_pod_that_waits_untried() -> None:
+def test_untried_pod_is_shown_pending_without_conditions() -> None:
     found = shown(MemoryCluster(pod("a")), "Pod", "default/a")
     assert found["metadata"]["resourceVersion"] == "1"
     assert found["metadata"]["generation"] == 1
@@ -24,7 +24,7 @@ def test_a_pod_that_waits_untried() -> None:
     assert found["status"] == {"phase": "Pending"}
 
 
-def test_a_pod_that_was_refused() -> None:
+def test_refused_pod_is_shown_with_unschedulable_condition() -> None:
     found = shown(MemoryCluster(pod("a")).decide(), "Pod", "default/a")
     assert found["metadata"]["resourceVersion"] == "2"
     assert found["status"]["conditions"] == [
@@ -51,7 +51,7 @@ def test_a_gated_pods_condition_names_no_generation() -> None:
     }
 
 
-def test_a_pod_that_runs() -> None:
+def test_running_pod_is_shown_with_node_start_time_and_condition() -> None:
     book = MemoryCluster(node("n"), pod("a"))
     book.now += 7 * SECOND
     book.decide().run_kubelet_and_controllers()
@@ -66,7 +66,7 @@ def test_a_pod_that_runs() -> None:
     }
 
 
-def test_conditions_of_others_are_kept_beside_ours() -> None:
+def test_other_conditions_are_preserved_beside_pod_scheduled() -> None:
     made = pod("a", node="n")
     ready = {"type": "Ready", "status": "True"}
     made["status"] = {"phase": "Running", "conditions": [ready, {"type": "PodScheduled", "status": "False"}]}
@@ -83,7 +83,7 @@ def test_a_nominated_node_is_shown_until_it_is_taken_back() -> None:
     assert "nominatedNodeName" not in shown(book, "Pod", "default/a")["status"]
 
 
-def test_a_pod_that_is_being_deleted() -> None:
+def test_terminating_pod_is_shown_with_deletion_timestamp_and_grace() -> None:
     book = MemoryCluster(node("n"), pod("a", terminationGracePeriodSeconds=9)).decide()
     book.delete("Pod", "default/a")
     metadata = shown(book, "Pod", "default/a")["metadata"]
@@ -91,7 +91,7 @@ def test_a_pod_that_is_being_deleted() -> None:
     assert metadata["deletionGracePeriodSeconds"] == 9
 
 
-def test_a_group_before_and_after_it_was_scheduled() -> None:
+def test_group_initially_scheduled_condition_goes_from_false_to_true() -> None:
     book = MemoryCluster(group("g", 1), pod("g-0", group="g"))
     assert "status" not in shown(book, "PodGroup", "default/g")
     book.decide()
@@ -120,7 +120,7 @@ def _condition(book: MemoryCluster, kind: str) -> dict:
     return next(each for each in conditions if each["type"] == kind)
 
 
-def test_a_condition_names_the_generation_that_was_refused() -> None:
+def test_observed_generation_of_condition_changes_only_with_new_attempt() -> None:
     book = MemoryCluster(node("n1", cpu="1"), pod("a", cpu="2")).decide()
     first = _condition(book, "PodScheduled")
     book.wait(60).apply([pod("a", cpu="2", tolerations=[{"key": "spare", "operator": "Exists"}])])
@@ -134,7 +134,7 @@ def test_a_condition_names_the_generation_that_was_refused() -> None:
     assert again["lastTransitionTime"] == first["lastTransitionTime"]
 
 
-def test_an_evicted_pod_names_the_generation_before() -> None:
+def test_disruption_condition_retains_generation_from_before_eviction() -> None:
     slow = pod("a", cpu="1", node="n1", terminationGracePeriodSeconds=40)
     slow["metadata"]["finalizers"] = ["example.com/hold"]
     book = MemoryCluster(priority_class("high", 5), node("n1", cpu="1"), slow)
@@ -159,7 +159,7 @@ def test_a_node_and_a_class_are_shown_as_they_are() -> None:
     assert shown(book, "PriorityClass", "high")["value"] == 5
 
 
-def test_what_is_shown_is_a_copy() -> None:
+def test_mutating_shown_object_does_not_change_state() -> None:
     book = MemoryCluster(node("n"), pod("a")).decide()
     before = shown(book, "Pod", "default/a")
     before["metadata"].clear()
@@ -167,7 +167,7 @@ def test_what_is_shown_is_a_copy() -> None:
     assert shown(book, "Pod", "default/a")["metadata"]["name"] == "a"
 
 
-def test_records_by_kind() -> None:
+def test_records_are_listed_by_kind_in_creation_order() -> None:
     book = MemoryCluster(node("n"), pod("b"), pod("a"), group("g", 1), priority_class("high", 5))
     assert list(records_of(book.state, "Pod")) == ["default/b", "default/a"]
     assert list(records_of(book.state, "Node")) == ["n"]

@@ -17,48 +17,48 @@ def _name_of(process: int) -> str:
     return f"{host}/{machine}/{process}/{last}"
 
 
-def _dead() -> int:
+def _dead_pid() -> int:
     ended = subprocess.Popen([sys.executable, "-c", ""])
     ended.wait(TIMEOUT_S)
     return ended.pid
 
 
-def test_each_name_is_new() -> None:
+def test_process_name_is_unique_on_each_call() -> None:
     assert new_process_name() != new_process_name()
 
 
 @pytest.mark.skipif(peers.machine_id() is None, reason="processes cannot be told apart here")
-def test_a_process_of_this_machine_is_known_to_have_ended() -> None:
-    assert has_local_process_ended(_name_of(_dead()))
+def test_has_ended_is_true_only_for_dead_process_on_this_machine() -> None:
+    assert has_local_process_ended(_name_of(_dead_pid()))
     assert not has_local_process_ended(new_process_name())
     assert not has_local_process_ended(_name_of(1)), "there is one, whose signals belong to somebody else"
 
 
-def test_of_a_clone_of_this_machine_nothing_is_known() -> None:
+def test_process_on_cloned_machine_is_not_assumed_ended() -> None:
     """It has the same host name, and the same inode for its namespace of process ids."""
     host, machine, _, last = new_process_name().split("/")
     boot, _, namespace = machine.rpartition("-")
-    other = f"{host}/{boot[::-1]}-{namespace}/{_dead()}/{last}"
+    other = f"{host}/{boot[::-1]}-{namespace}/{_dead_pid()}/{last}"
     assert not has_local_process_ended(other)
 
 
 @pytest.mark.parametrize("name", ["", "another", "host/machine/1", "host/machine/x/y"])
-def test_of_a_name_of_another_kind_nothing_is_known(name: str) -> None:
+def test_malformed_process_name_is_not_assumed_ended(name: str) -> None:
     assert not has_local_process_ended(name)
 
 
-def test_where_machines_cannot_be_told_apart_nothing_is_known(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_process_is_assumed_ended_without_machine_id(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(peers, "machine_id", lambda: None)
     name = new_process_name()
     assert name.split("/")[1:3] == ["unknown", str(os.getpid())]
-    assert not has_local_process_ended(_name_of(_dead()))
+    assert not has_local_process_ended(_name_of(_dead_pid()))
 
 
 @given(
     st.floats(0, 1e9),
     st.lists(st.tuples(st.floats(0, 2 * TTL_S), st.sampled_from([None, 1, 2]))),
 )
-def test_a_process_has_gone_once_its_heartbeat_stands_still(
+def test_peer_counts_as_gone_once_heartbeat_is_unchanged_for_ttl(
     begin: float, looks: list[tuple[float, int | None]]
 ) -> None:
     now = begin

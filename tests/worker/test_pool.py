@@ -69,7 +69,7 @@ class Server:
         return Worker(self.cluster(name))
 
 
-class Dated(Server):
+class WallClockServer(Server):
     """One whose clusters live in the time of the machine, which is `ahead_s` seconds ahead of the others."""
 
     def __init__(self, store: Store, *, up_s: float = 0.0, ahead_s: int = 0) -> None:
@@ -84,7 +84,7 @@ class Dated(Server):
         return SystemClock(wall=lambda: self.wall, steady=lambda: round(self.steady * SECOND))
 
 
-def _pass(seconds: int, *servers: Server) -> None:
+def _pass_time(seconds: int, *servers: Server) -> None:
     for _ in range(seconds):
         for server in servers:
             server.pass_time(1)
@@ -104,53 +104,53 @@ def _bound(store: Store, name: str) -> Counter[str]:
     )
 
 
-def test_a_settled_cluster_is_given_back_and_opened_by_nobody(store: Store) -> None:
+def test_settled_cluster_releases_lease_and_reopens_only_on_new_event(store: Store) -> None:
     server = Server(store)
     for name in ("a", "b"):
         _append(store, name, node("n", cpu="2"), pod("p", cpu="1"))
-    _pass(3, server)
+    _pass_time(3, server)
     assert _bound(store, "a") == _bound(store, "b") == {"default/p": 1}
     assert current_lease(store, "a") is not None
-    _pass(int(LINGER_S + SEARCH_INTERVAL_S), server)
+    _pass_time(int(LINGER_S + SEARCH_INTERVAL_S), server)
     assert current_lease(store, "a") is None
     assert streams_with_pending_work(store) == []
     other = Server(store)
-    _pass(3, other)
+    _pass_time(3, other)
     assert other.opened == []
     _append(store, "b", pod("q", cpu="1"))
-    _pass(3, other)
+    _pass_time(3, other)
     assert other.opened == ["b"]
     assert _bound(store, "b") == {"default/p": 1, "default/q": 1}
 
 
-def test_what_waits_or_is_due_later_keeps_its_worker_also_after_a_restart(sqlite_store: Store) -> None:
+def test_cluster_with_pending_work_has_a_worker_also_after_restart(sqlite_store: Store) -> None:
     store = sqlite_store
     runs = {"ganger.dev/run-seconds": "100"}
     _append(store, "due", node("n", cpu="2"), pod("p", cpu="1", annotations=runs))
     _append(store, "waits", node("n", cpu="2"), pod("p", cpu="4"))
-    server = Dated(store)
-    _pass(60, server)
+    server = WallClockServer(store)
+    _pass_time(60, server)
     assert current_lease(store, "due") is not None
     assert current_lease(store, "waits") is not None
     server.pool.stop()
-    server = Dated(store, ahead_s=60)
-    _pass(60, server)
+    server = WallClockServer(store, ahead_s=60)
+    _pass_time(60, server)
     assert sorted(server.opened) == ["due", "waits"]
     assert server.cluster("due").state.pods["default/p"].phase == "Succeeded"
 
 
-def test_a_stopped_server_leaves_its_clusters_at_once(store: Store) -> None:
+def test_stopped_server_releases_its_clusters_for_immediate_takeover(store: Store) -> None:
     first, second = Server(store), Server(store)
     _append(store, "a", node("n", cpu="2"), pod("p", cpu="4"))
-    _pass(3, first, second)
+    _pass_time(3, first, second)
     assert (first.opened, second.opened) == (["a"], [])
     first.pool.stop()
     _append(store, "a", pod("q", cpu="1"))
-    _pass(int(2 * SEARCH_INTERVAL_S), second)
+    _pass_time(int(2 * SEARCH_INTERVAL_S), second)
     assert _bound(store, "a") == {"default/q": 1}
 
 
-def test_a_process_for_one_cluster_waits_for_it_and_keeps_it(
+def test_single_cluster_pool_waits_for_lease_and_never_releases_it(
     store: Store, caplog: pytest.LogCaptureFixture
 ) -> None:
     rests: list[int | None] = []
@@ -158,15 +158,15 @@ def test_a_process_for_one_cluster_waits_for_it_and_keeps_it(
     second.pool = Pool(store, second._open, only="a", on_rest=rests.append, steady=lambda: second.steady)
     for name in ("a", "b"):
         _append(store, name, node("n", cpu="2"), pod("p", cpu="1"))
-    _pass(int(LINGER_S), first, second)
+    _pass_time(int(LINGER_S), first, second)
     assert (sorted(first.opened), second.opened) == (["a", "b"], [])
     told = f"cluster 'a' already has a running scheduler: {first.pool.name}; waiting until it stops"
     assert [record.getMessage() for record in caplog.records] == [told]
-    _pass(int(2 * SEARCH_INTERVAL_S), first, second)
+    _pass_time(int(2 * SEARCH_INTERVAL_S), first, second)
     assert second.opened == ["a"]
     assert set(rests) == {None}
     _append(store, "a", pod("q", cpu="1"))
-    _pass(int(LINGER_S + SEARCH_INTERVAL_S), second, first)
+    _pass_time(int(LINGER_S + SEARCH_INTERVAL_S), second, first)
     assert _bound(store, "a") == {"default/p": 1, "default/q": 1}
     lease = current_lease(store, "a")
     assert lease is not None
@@ -174,17 +174,17 @@ def test_a_process_for_one_cluster_waits_for_it_and_keeps_it(
 
 
 @pytest.mark.skipif(machine_id() is None, reason="processes cannot be told apart here")
-def test_nobody_waits_for_a_process_that_was_killed_on_this_machine(store: Store) -> None:
+def test_lease_of_dead_local_process_is_taken_over_at_once(store: Store) -> None:
     _append(store, "a", node("n", cpu="2"), pod("p", cpu="1"))
     killed = subprocess.Popen([sys.executable, "-c", ""])
     killed.wait(60)
     host, here, _, last = new_process_name().split("/")
     acquire(store, "a", f"{host}/{here}/{killed.pid}/{last}")
-    _pass(1, Server(store))
+    _pass_time(1, Server(store))
     assert _bound(store, "a") == {"default/p": 1}
 
 
-class Troubled(Server):
+class FailingServer(Server):
     """Its worker of the cluster `a` fails for as long as there is an `error`."""
 
     def __init__(self, store: Store, error: Exception) -> None:
@@ -218,23 +218,23 @@ def two(sqlite_store: Store) -> Store:
     [StoreReadOnly("the store is read-only"), StoreFull("the disk is full"), ValueError("a defect")],
     ids=["read-only", "full", "defect"],
 )
-def test_a_worker_pauses_until_it_can_go_on(
+def test_failing_worker_pauses_and_resumes_when_error_clears(
     error: Exception, two: Store, caplog: pytest.LogCaptureFixture
 ) -> None:
-    server = Troubled(two, error)
-    _pass(60, server)
+    server = FailingServer(two, error)
+    _pass_time(60, server)
     assert server.pool.paused == {"a": error}
     assert current_lease(two, "a") is None, "nobody has to wait for this process"
     assert _bound(two, "b") == {"default/p": 1}
     server.error = None
-    _pass(15, server)
+    _pass_time(15, server)
     assert server.pool.paused == {}
     assert _bound(two, "a") == {"default/p": 1}
     told = [record.getMessage() for record in caplog.records]
     assert told == [f"the scheduler of cluster 'a' pauses: {error}", "the scheduler of cluster 'a' continues"]
 
 
-def test_what_was_due_when_the_store_failed_is_done_later(
+def test_kubelet_update_is_retried_after_store_failure(
     sqlite_store: Store, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A Pod is bound, and then the node cannot report that it runs."""
@@ -249,19 +249,19 @@ def test_what_was_due_when_the_store_failed_is_done_later(
 
     with monkeypatch.context() as patch:
         patch.setattr(EventLog, "append", fail)
-        _pass(10, server)
+        _pass_time(10, server)
         assert server.pool.paused.keys() == {"a"}
         assert server.cluster("a").state.pods["default/p"].phase == "Pending"
-    _pass(15, server)
+    _pass_time(15, server)
     assert server.cluster("a").state.pods["default/p"].phase == "Running"
 
 
 @pytest.mark.parametrize("error", [CorruptLog("wrong", position=2), StoreDamaged("the file is damaged")])
-def test_only_what_is_damaged_ends_a_worker(error: Exception, two: Store) -> None:
-    server = Troubled(two, error)
-    _pass(3, server)
+def test_corrupt_log_or_damaged_store_ends_that_worker_permanently(error: Exception, two: Store) -> None:
+    server = FailingServer(two, error)
+    _pass_time(3, server)
     server.error = None
-    _pass(60, server)
+    _pass_time(60, server)
     assert server.pool.ended == {"a": error}
     assert _bound(two, "a") == {}
     assert _bound(two, "b") == {"default/p": 1}
@@ -279,13 +279,13 @@ ACTIONS = st.one_of(
 
 @settings(deadline=None)
 @given(machines=st.lists(MACHINES, min_size=3, max_size=3), actions=st.lists(ACTIONS, max_size=12))
-def test_whatever_the_clocks_say_each_pod_is_bound_once_and_soon(
+def test_each_pod_is_bound_once_despite_clock_skew_and_server_failures(
     machines: list[tuple[float, int]], actions: list[tuple[str, int]], sqlite_template: Path
 ) -> None:
     """Servers are killed and stopped while they work, and go on later as if nothing had been."""
     with TemporaryDirectory() as folder:
         store = open_store(str(shutil.copy(sqlite_template, folder)), create=False, durable=False)
-        servers = [Dated(store, up_s=up, ahead_s=ahead) for up, ahead in machines]
+        servers = [WallClockServer(store, up_s=up, ahead_s=ahead) for up, ahead in machines]
         _append(store, "c", node("n", cpu="1000"), pod("waits", cpu="2000"))  # so that it never settles
         pods = 0
         for what, value in [("pass", 1), *actions, ("submit", 0)]:
@@ -295,24 +295,24 @@ def test_whatever_the_clocks_say_each_pod_is_bound_once_and_soon(
             )
             match what:
                 case "pass":
-                    _pass(value, *servers)
+                    _pass_time(value, *servers)
                 case "set the date":
                     servers[active].wall += value * SECOND
                 case "submit":
                     _append(store, "c", pod(f"p{pods}", cpu="1"))
                     pods += 1
                 case "kill":
-                    servers[active] = Dated(store, up_s=servers[active].steady)
+                    servers[active] = WallClockServer(store, up_s=servers[active].steady)
                 case "stop" if sum(server.running for server in servers) > 1:
                     servers[active].running = False
                 case "continue":
                     for server in servers:
                         server.running = True
-        _pass(TAKEN_OVER_S, *servers)
+        _pass_time(TAKEN_OVER_S, *servers)
         assert _bound(store, "c") == {f"default/p{number}": 1 for number in range(pods)}
         for server in servers:
             server.running = True
-        _pass(int(SEARCH_INTERVAL_S), *servers)
+        _pass_time(int(SEARCH_INTERVAL_S), *servers)
         log = EventLog(store, "c")
         verify_log(log)
         assert replay(StoredLog(log)).same

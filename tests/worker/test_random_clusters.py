@@ -28,7 +28,7 @@ from ganger.store.engine import Store, open_store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
-from support.comparing.recorded import FOLDER, Said, condition, is_plain
+from support.comparing.recorded import FOLDER, ComparedCondition, condition, is_plain
 from support.suite.rounds import sample
 
 TIES: dict[str, str] = {}
@@ -74,7 +74,7 @@ def test_ganger_decides_as_kube_scheduler_did(store: Store, path: Path) -> None:
     assert _domains(cluster, bound) == _domains(cluster, there)
 
 
-def test_the_clusters_are_all_there_and_few_are_ties() -> None:
+def test_every_random_cluster_has_a_recording_and_few_are_ties() -> None:
     names = {path.stem for path in CLUSTERS}
     assert names == RECORDED.keys()
     assert len(names) > 200
@@ -101,12 +101,12 @@ def _differences(cluster: Cluster, recorded: Mapping[str, Any]) -> list[str]:
     In which order the recorded scheduler saw the members of a group is unknown, so they count together.
     """
     groups = {group["metadata"]["name"]: group for group in cluster.list_objects(POD_GROUP)}
-    chance = _groups_of_chance(cluster)
+    chance = _order_dependent_groups(cluster)
     found = []
     for name, said in recorded["groups"].items():
-        ours, theirs = condition(groups[name], "PodGroupInitiallyScheduled"), _said(said)
+        ours, theirs = condition(groups[name], "PodGroupInitiallyScheduled"), _recorded_condition(said)
         plain = is_plain(groups[name])
-        ours = None if ours is None else replace(ours, message=_own(ours.message, plain=plain))
+        ours = None if ours is None else replace(ours, message=_normalized(ours.message, plain=plain))
         theirs = (
             None
             if theirs is None
@@ -126,7 +126,7 @@ def _differences(cluster: Cluster, recorded: Mapping[str, Any]) -> list[str]:
         plain = group not in groups or is_plain(groups[group])
         ours = condition(pod, "PodScheduled")
         message = "" if ours is None else ours.message
-        told[group or name, _own(message, plain=plain), "nodeName" in pod["spec"]] += 1
+        told[group or name, _normalized(message, plain=plain), "nodeName" in pod["spec"]] += 1
         theirs_of_pod = recorded["pods"][name]
         text = normalize_message(theirs_of_pod["message"] or "", plain=plain)
         was_told[group or name, text, theirs_of_pod["node"] is not None] += 1
@@ -149,7 +149,7 @@ def _domains(cluster: Cluster, nodes: Mapping[str, str | None]) -> dict[str, set
     return found
 
 
-def _groups_of_chance(cluster: Cluster) -> set[str]:
+def _order_dependent_groups(cluster: Cluster) -> set[str]:
     """The groups that a constraint, their own or one above, gives several placements.
 
     Which of them a refusal tells about is the first in a random order. What they say of their groups
@@ -166,13 +166,13 @@ def _groups_of_chance(cluster: Cluster) -> set[str]:
     return {name for name in specs if constrained(name)}
 
 
-def _own(text: str, *, plain: bool) -> str:
+def _normalized(text: str, *, plain: bool) -> str:
     return text if plain else strip_tree_wording(text)
 
 
-def _said(recorded: Mapping[str, Any]) -> Said | None:
+def _recorded_condition(recorded: Mapping[str, Any]) -> ComparedCondition | None:
     if recorded["status"] is None:
         return None
     if to_ganger_wording(recorded["message"], plain=True).startswith(RACE):
-        return Said("True", "Scheduled", "")
-    return Said(recorded["status"], recorded["reason"], recorded["message"])
+        return ComparedCondition("True", "Scheduled", "")
+    return ComparedCondition(recorded["status"], recorded["reason"], recorded["message"])

@@ -99,8 +99,7 @@ def labelled(manifest: Manifest, app: str) -> Manifest:
     return {**manifest, "metadata": {**manifest["metadata"], "labels": {"app": app}}}
 
 
-def kept(manifest: Manifest) -> Manifest:
-    """The object with a finalizer, so that it stays when it is deleted."""
+def with_finalizer(manifest: Manifest) -> Manifest:
     return {**manifest, "metadata": {**manifest["metadata"], "finalizers": ["example.com/hold"]}}
 
 
@@ -260,7 +259,7 @@ SITUATIONS: dict[str, Situation] = {
         node("n1"),
         group("g", 2),
         pod("g-0", cpu="1", group="g"),
-        kept(pod("g-1", cpu="1", group="g")),
+        with_finalizer(pod("g-1", cpu="1", group="g")),
         Delete("Pod/default/g-1"),
     ),
     "no-nodes-gang": at_rest(group("g", 2), *members("g", 2)),
@@ -436,7 +435,7 @@ DIFFERENT_GATES = {"gang-preemption-policy-mismatch"}
 
 @pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("name", sorted(SITUATIONS))
-def test_ganger_says_what_kubernetes_said(sqlite_store: Store, name: str) -> None:
+def test_condition_messages_match_those_recorded_from_kubernetes(sqlite_store: Store, name: str) -> None:
     told = lines_of(run(sqlite_store, SITUATIONS[name]))
     expected = sorted(OURS[name]) if name in OURS else expectation(name, ALL_GATES)
     subjects = {line.partition(" ")[0] for line in expected}
@@ -445,11 +444,11 @@ def test_ganger_says_what_kubernetes_said(sqlite_store: Store, name: str) -> Non
 
 
 @pytest.mark.parametrize("name", sorted(ALONE.keys() - DIFFERENT_GATES - OURS.keys()))
-def test_the_gates_change_nothing_but_the_wrapping(name: str) -> None:
+def test_feature_gates_change_only_wrapping_of_recorded_messages(name: str) -> None:
     assert expectation(name, ALL_GATES) == expectation(name, ALONE)
 
 
-def test_every_recorded_situation_is_there() -> None:
+def test_every_recorded_situation_has_a_test_definition() -> None:
     assert SITUATIONS.keys() == ALL_GATES.keys()
     assert ALONE.keys() <= ALL_GATES.keys()
     assert OURS.keys() <= SITUATIONS.keys()

@@ -10,10 +10,10 @@ from support.comparing.recorded import (
     Ganger,
     Recorded,
     batches,
-    heard,
-    heard_in,
+    compared_events,
     plain_pods,
     read_recording,
+    recorded_events,
 )
 
 RECORDINGS = sorted(FOLDER.glob("*.jsonl")) + sorted(FOLDER.glob("generic-workload/*.jsonl"))
@@ -26,30 +26,32 @@ def _name(path: Path) -> str:
     return path.relative_to(FOLDER).with_suffix("").as_posix()
 
 
-def follow(store: Store, path: Path) -> None:
-    """Do both, batch by batch. Raises AssertionError at the first difference."""
+def compare_with_recording(store: Store, path: Path) -> None:
+    """Feed the recording to ganger batch by batch. Raises AssertionError at the first difference."""
     observations = read_recording(path)
     recorded, ganger = Recorded(), None
     for facts, followed in batches(observations):
         ganger = ganger or Ganger(store, _name(path), facts[0].at)
-        ganger.tell(facts)
+        ganger.import_facts(facts)
         for observation in followed:
             recorded.follow(observation)
         assert ganger.rest() == recorded.rest()
     assert ganger is not None
     half_way = SEEN_HALF_WAY.get(_name(path), set())
-    told = {each for each in heard_in(observations) if each.type == "Normal" or each.pod not in half_way}
-    assert heard(ganger.events(), plain_pods(observations)) == told
+    told = {
+        each for each in recorded_events(observations) if each.type == "Normal" or each.pod not in half_way
+    }
+    assert compared_events(ganger.events(), plain_pods(observations)) == told
 
 
 @pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("path", RECORDINGS, ids=_name)
-def test_ganger_ends_as_the_recording_does(sqlite_store: Store, path: Path) -> None:
-    follow(sqlite_store, path)
+def test_ganger_reaches_same_state_and_events_as_recorded_kubernetes(sqlite_store: Store, path: Path) -> None:
+    compare_with_recording(sqlite_store, path)
 
 
 @pytest.mark.parametrize("path", sorted(FOLDER.glob("generic-workload/*.jsonl")), ids=_name)
-def test_the_gates_change_nothing_in_kubernetes_events_but_the_wrapping(path: Path) -> None:
+def test_feature_gates_change_only_wrapping_of_recorded_events(path: Path) -> None:
     alone, all_gates = read_recording(path), read_recording(FOLDER / path.name)
-    assert heard_in(alone)
-    assert heard_in(alone) == heard_in(all_gates)
+    assert recorded_events(alone)
+    assert recorded_events(alone) == recorded_events(all_gates)

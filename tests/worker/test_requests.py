@@ -45,7 +45,7 @@ def _answers(futures: Sequence[Future[RequestReply]]) -> list[RequestReply | Bas
     return [future.exception(TIMEOUT_S) or future.result() for future in futures]
 
 
-def test_those_that_wait_are_committed_together(
+def test_queued_requests_are_committed_in_one_transaction(
     cluster: Cluster, requests: RequestBatcher, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     transactions = []
@@ -67,7 +67,9 @@ def test_those_that_wait_are_committed_together(
         assert object_["metadata"]["resourceVersion"] == str(position)
 
 
-def test_a_refusal_leaves_the_others_as_they_are(cluster: Cluster, requests: RequestBatcher) -> None:
+def test_rejected_request_does_not_affect_other_queued_requests(
+    cluster: Cluster, requests: RequestBatcher
+) -> None:
     with cluster.lock:
         futures = [_create(requests, each) for each in (node("a"), node("a"), node("Bad_Name"), node("b"))]
     first, second, third, fourth = _answers(futures)
@@ -79,14 +81,16 @@ def test_a_refusal_leaves_the_others_as_they_are(cluster: Cluster, requests: Req
     assert [event.type for event in cluster.log.read()] == ["NodeAdded", "NodeAdded"]
 
 
-def test_a_dry_run_is_not_seen_by_the_next(cluster: Cluster, requests: RequestBatcher) -> None:
+def test_dry_run_is_invisible_to_next_request(cluster: Cluster, requests: RequestBatcher) -> None:
     with cluster.lock:
         futures = [_create(requests, node("a"), dry_run=True), _create(requests, node("a"))]
     assert [type(answer) for answer in _answers(futures)] == [RequestReply, RequestReply]
     assert cluster.log.head().position == 1
 
 
-def test_two_about_one_object_do_not_share_a_version(cluster: Cluster, requests: RequestBatcher) -> None:
+def test_second_replace_with_same_resource_version_gets_conflict(
+    cluster: Cluster, requests: RequestBatcher
+) -> None:
     created = _create(requests, node("n")).result(TIMEOUT_S).shown
     assert created is not None
     changed = [created | {"spec": {"unschedulable": value}} for value in (True, False)]
@@ -101,7 +105,7 @@ def test_two_about_one_object_do_not_share_a_version(cluster: Cluster, requests:
     assert cluster.get_object(NODE, "n") == first.shown
 
 
-def test_an_answer_is_what_a_reader_sees(cluster: Cluster, requests: RequestBatcher) -> None:
+def test_delete_response_equals_object_as_read_afterwards(cluster: Cluster, requests: RequestBatcher) -> None:
     requests.submit(lambda batch: batch.create(pod("p", node="n"), namespace=None)).result(TIMEOUT_S)
     kind = next(iter(cluster.apply([pod("q")]))).kind
     going = requests.submit(lambda batch: batch.delete(kind, "default/p", grace=5)).result(TIMEOUT_S)
@@ -111,7 +115,7 @@ def test_an_answer_is_what_a_reader_sees(cluster: Cluster, requests: RequestBatc
     assert (gone.outcome.change, gone.shown) == ("deleted", None)
 
 
-def test_a_transaction_that_fails_fails_for_all(
+def test_failed_transaction_fails_all_its_requests(
     cluster: Cluster, requests: RequestBatcher, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def full(*_: object, **__: object) -> None:
@@ -125,7 +129,7 @@ def test_a_transaction_that_fails_fails_for_all(
     assert _create(requests, node("a")).result(TIMEOUT_S).outcome.change == "created"
 
 
-def test_what_was_taken_is_answered_before_the_end(cluster: Cluster, threads: Executor) -> None:
+def test_close_finishes_queued_requests_and_rejects_new_ones(cluster: Cluster, threads: Executor) -> None:
     requests = RequestBatcher(cluster, threads)
     closing = threading.Thread(target=requests.close)
     with cluster.lock:
@@ -138,7 +142,7 @@ def test_what_was_taken_is_answered_before_the_end(cluster: Cluster, threads: Ex
         _create(requests, node("late"))
 
 
-def test_two_servers_of_one_store_lose_nothing(store: Store, threads: Executor) -> None:
+def test_two_servers_writing_to_one_store_lose_no_request(store: Store, threads: Executor) -> None:
     clusters = [Cluster.open(store, "default", clock=VirtualClock(VIRTUAL_START_US)) for _ in range(2)]
     servers = [RequestBatcher(cluster, threads) for cluster in clusters]
     futures = [

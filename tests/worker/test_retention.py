@@ -1,4 +1,4 @@
-"""After a prune, a cluster has the same present, and says clearly what is gone."""
+"""After a prune, a cluster has the same current state, and reports pruned positions as gone."""
 
 from collections.abc import Iterator
 from contextlib import closing
@@ -14,7 +14,7 @@ from ganger.replay.exporting.retention import prune
 from ganger.store.engine import Store
 from ganger.store.verify import verify_log
 from ganger.worker.cluster import Cluster
-from support.commands.cli_world import MemoryCluster, write_book
+from support.commands.cli_world import MemoryCluster, sample_cluster
 from support.objects.build import group, node, pod
 from support.running.api_world import BOOK, PODS, Api
 from support.running.observed import FOREIGN, observed, read_changes
@@ -22,7 +22,7 @@ from support.running.observed import FOREIGN, observed, read_changes
 
 @pytest.fixture
 def book(tmp_path: Path) -> Iterator[MemoryCluster]:
-    written = write_book(tmp_path)
+    written = sample_cluster(tmp_path)
     with closing(written.store):
         yield written
 
@@ -46,7 +46,7 @@ def present(cluster: Cluster) -> list[object]:
     ]
 
 
-def test_no_cut_changes_the_present_and_a_dry_run_tells_its_result(book: MemoryCluster) -> None:
+def test_prune_preserves_current_state_and_dry_run_predicts_result(book: MemoryCluster) -> None:
     cluster, before = book.cluster, present(book.cluster)
     for position in range(cluster.position + 1):
         assert prune(cluster, position, dry_run=True) == prune(cluster, position)
@@ -58,7 +58,7 @@ def test_no_cut_changes_the_present_and_a_dry_run_tells_its_result(book: MemoryC
 @pytest.mark.parametrize(
     "path", sorted(FOREIGN.glob("*/*.jsonl*")), ids=lambda path: f"{path.parent.name}/{path.stem}"
 )
-def test_what_another_scheduler_said_stays(tmp_path: Path, path: Path) -> None:
+def test_prune_preserves_verdicts_of_other_schedulers(tmp_path: Path, path: Path) -> None:
     with observed(tmp_path, read_changes(path)) as cluster:
         before = present(cluster)
         for position in cluster.position // 2, cluster.position:
@@ -67,7 +67,7 @@ def test_what_another_scheduler_said_stays(tmp_path: Path, path: Path) -> None:
         assert present(cluster) == before
 
 
-def test_a_damaged_log_is_not_cut(book: MemoryCluster) -> None:
+def test_prune_refuses_corrupt_log(book: MemoryCluster) -> None:
     with book.store.writing() as connection:
         connection.exec_driver_sql("UPDATE events SET hash = X'00' WHERE position = 2")
     with pytest.raises(CorruptLog) as found:
@@ -85,7 +85,7 @@ def test_a_worker_starts_a_pod_whose_creation_was_pruned_before_it_looked(book: 
 
 
 @pytest.mark.sampled(every=2)
-def test_a_server_that_was_behind_goes_on_and_answers_410_for_what_is_gone(store: Store) -> None:
+def test_lagging_server_survives_prune_and_returns_410_for_old_positions(store: Store) -> None:
     api = Api(store)
     api.served.cluster.apply([node("n1", gpu=1), group("big", 1), pod("big-0", gpu=4, group="big"), pod("a")])
     api.settle()

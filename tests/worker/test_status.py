@@ -22,7 +22,9 @@ from ganger.worker.error_status import status_body, status_code
         pytest.param(GangerError("text"), 500, "InternalError", id="anything else"),
     ],
 )
-def test_codes_and_reasons(error: GangerError, code: int, reason: str) -> None:
+def test_each_error_maps_to_its_http_code_and_status_reason(
+    error: GangerError, code: int, reason: str
+) -> None:
     assert status_code(error) == code
     assert status_body(error) == {
         "kind": "Status",
@@ -35,7 +37,7 @@ def test_codes_and_reasons(error: GangerError, code: int, reason: str) -> None:
     }
 
 
-def test_every_refusal_has_a_code() -> None:
+def test_every_refused_subclass_maps_to_http_error_code() -> None:
     def all_of(kind: type[Refused]) -> list[type[Refused]]:
         return [each for sub in kind.__subclasses__() for each in (sub, *all_of(sub))]
 
@@ -44,7 +46,7 @@ def test_every_refusal_has_a_code() -> None:
         assert 400 <= status_code(kind("text")) < 600
 
 
-def test_details_say_what_there_is_to_say() -> None:
+def test_status_details_contain_only_the_fields_that_are_set() -> None:
     cause = FieldError("FieldValueInvalid", "Invalid value: 0", "spec.minCount")
     error = errors.Invalid("text", name="g", group="scheduling.k8s.io", kind="PodGroup", causes=[cause])
     assert status_body(error)["details"] == {

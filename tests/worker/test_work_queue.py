@@ -18,7 +18,7 @@ class Time:
         return self.now
 
 
-def _taken(work_queue: WorkQueue[str]) -> list[str]:
+def _drain_due(work_queue: WorkQueue[str]) -> list[str]:
     """What is due, each taken and done once."""
     taken = []
     while (item := work_queue.take(wait=False)) is not None:
@@ -28,20 +28,20 @@ def _taken(work_queue: WorkQueue[str]) -> list[str]:
 
 
 @given(st.lists(st.tuples(st.sampled_from("abc"), st.integers(0, 9))))
-def test_each_is_taken_at_the_earliest_moment_that_was_planned(plans: list[tuple[str, int]]) -> None:
+def test_item_is_taken_once_at_its_earliest_planned_time(plans: list[tuple[str, int]]) -> None:
     time = Time()
     work_queue = WorkQueue[str](time)
     for item, delay in plans:
         work_queue.add_after(item, delay)
     found = {}
     for time.now in range(10):
-        for item in _taken(work_queue):
+        for item in _drain_due(work_queue):
             assert item not in found
             found[item] = time.now
     assert found == {item: min(delay for each, delay in plans if each == item) for item, _ in plans}
 
 
-def test_who_always_has_more_to_do_keeps_nobody_waiting() -> None:
+def test_constantly_requeued_item_does_not_starve_others() -> None:
     work_queue = WorkQueue[str](Time())
     work_queue.add_after("busy")
     work_queue.add_after("other")
@@ -55,7 +55,7 @@ def test_who_always_has_more_to_do_keeps_nobody_waiting() -> None:
     assert taken == ["busy", "other", "busy", "other"]
 
 
-def test_what_somebody_has_is_taken_by_nobody_else_and_once_more_after_that() -> None:
+def test_item_in_progress_is_exclusive_and_requeued_once_when_done() -> None:
     work_queue = WorkQueue[str](Time())
     work_queue.add_after("a")
     assert work_queue.take(wait=False) == "a"
@@ -64,11 +64,11 @@ def test_what_somebody_has_is_taken_by_nobody_else_and_once_more_after_that() ->
     assert work_queue.take(wait=False) is None
     assert not work_queue.claim("a")
     work_queue.done("a")
-    assert _taken(work_queue) == ["a"]
+    assert _drain_due(work_queue) == ["a"]
     assert work_queue.claim("a")
 
 
-def test_what_is_postponed_is_not_brought_forward() -> None:
+def test_postponed_item_is_not_brought_forward_by_earlier_plan() -> None:
     time = Time()
     work_queue = WorkQueue[str](time)
     work_queue.add_after("a")
@@ -78,23 +78,23 @@ def test_what_is_postponed_is_not_brought_forward() -> None:
     work_queue.done("a")
     work_queue.add_after("a", 1)
     time.now = 4
-    assert _taken(work_queue) == []
+    assert _drain_due(work_queue) == []
     time.now = 5
-    assert _taken(work_queue) == ["a"]
+    assert _drain_due(work_queue) == ["a"]
     work_queue.add_after("a")
-    assert _taken(work_queue) == ["a"]
+    assert _drain_due(work_queue) == ["a"]
 
 
-def test_plans_that_changed_are_forgotten() -> None:
+def test_superseded_plans_do_not_accumulate_in_heap() -> None:
     work_queue = WorkQueue[str](Time())
     for _ in range(1_000):
         work_queue.add_after("busy")
-        assert _taken(work_queue) == ["busy"]
+        assert _drain_due(work_queue) == ["busy"]
         work_queue.add_after("busy", 1_000_000)
     assert len(work_queue._heap) < 100
 
 
-def test_a_thread_is_ready_for_the_next_while_another_is_at_work() -> None:
+def test_idle_thread_takes_next_due_item_while_other_thread_is_busy() -> None:
     work_queue = WorkQueue[str]()
     slow, taken, over = threading.Event(), threading.Event(), threading.Event()
 

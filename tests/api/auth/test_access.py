@@ -32,11 +32,11 @@ def _guarded_routes(api: Api) -> list[tuple[str, str]]:
     ]
 
 
-def _filled(path: str) -> str:
+def _example_path(path: str) -> str:
     return re.sub(r"\{\w+\}", "1", path.replace("{kind}", "pods" if "{namespace}" in path else "nodes"))
 
 
-def test_every_route_has_a_rule(api: Api) -> None:
+def test_every_guarded_route_has_an_access_rule(api: Api) -> None:
     missing = {" ".join(route) for route in _guarded_routes(api)} - access_rules().keys()
     assert not missing, "add them to api/auth/rules.py and docs/access.md"
 
@@ -48,11 +48,11 @@ def test_every_route_has_a_rule(api: Api) -> None:
 def test_every_route_needs_a_valid_token(api: Api, tmp_path: Path, headers: dict[str, str]) -> None:
     require_tokens(api, tmp_path, late={"namespaces": ["*"], "expires": "2001-01-01T00:00:00Z"})
     for method, path in _guarded_routes(api):
-        reply = api.client.request(method, _filled(path), headers=headers)
+        reply = api.client.request(method, _example_path(path), headers=headers)
         assert (reply.status_code, reply.headers["www-authenticate"]) == (401, "Bearer"), path
 
 
-def test_present_deleted_and_unknown_objects_are_refused_alike(api: Api, tmp_path: Path) -> None:
+def test_403_is_identical_for_present_deleted_and_unknown_objects(api: Api, tmp_path: Path) -> None:
     api.post(PODS, pod("gone"), pod("present"))
     before = api.served.cluster.position
     api.client.delete(f"{PODS}/gone").raise_for_status()
@@ -70,24 +70,24 @@ def test_present_deleted_and_unknown_objects_are_refused_alike(api: Api, tmp_pat
             assert refusal == (403, "Forbidden", f"forbidden: {text}")
 
 
-def test_a_route_without_a_rule_is_refused(api: Api, tmp_path: Path) -> None:
+def test_route_without_access_rule_returns_403_even_to_an_admin(api: Api, tmp_path: Path) -> None:
     require_tokens(api, tmp_path, admin=ADMIN)
     app = create_app(api.clusters, policy=api.app.state.policy)
     app.get("/new")(lambda: "secret")
     assert TestClient(app, "http://localhost").get("/new", headers=bearer("admin")).status_code == 403
 
 
-def test_a_tenant_gets_no_route_of_another_namespace_or_cluster(api: Api, tmp_path: Path) -> None:
+def test_tenant_gets_403_on_routes_of_other_namespaces_and_clusters(api: Api, tmp_path: Path) -> None:
     require_tokens(api, tmp_path, bob={"namespaces": ["b"], "write": True})
     for method, path in _guarded_routes(api):
         is_not_his = "/namespaces" in path or method != "GET" or path.endswith(("/pods", "/events", "/state"))
         prefix = "" if is_not_his else "/clusters/other"
-        assert api.client.request(method, prefix + _filled(path), headers=bearer("bob")).status_code == 403, (
-            path
-        )
+        assert (
+            api.client.request(method, prefix + _example_path(path), headers=bearer("bob")).status_code == 403
+        ), path
 
 
-def test_a_body_cannot_name_another_namespace(api: Api, tmp_path: Path) -> None:
+def test_write_with_another_namespace_in_its_body_returns_400(api: Api, tmp_path: Path) -> None:
     api.post(PODS, pod("a"))
     require_tokens(api, tmp_path, ada={"namespaces": ["default"], "write": True})
     moved, before = pod("a") | {"metadata": {"name": "a", "namespace": "b"}}, api.served.cluster.position
@@ -103,7 +103,7 @@ def test_a_body_cannot_name_another_namespace(api: Api, tmp_path: Path) -> None:
 
 @pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("by", ["token", "server", "server without tokens"])
-def test_read_only_refuses_every_change(api: Api, tmp_path: Path, by: str) -> None:
+def test_read_only_token_or_server_returns_403_for_every_write(api: Api, tmp_path: Path, by: str) -> None:
     api.post(PODS, pod("a"))
     if by != "server without tokens":
         require_tokens(api, tmp_path, ada={"namespaces": ["*"], "clusters": ["*"], "write": by == "server"})
@@ -111,12 +111,12 @@ def test_read_only_refuses_every_change(api: Api, tmp_path: Path, by: str) -> No
     api.client.headers.update(bearer("ada"))
     for method, path in _guarded_routes(api):
         if method != "GET":
-            code = api.client.request(method, _filled(path), json={}).status_code
+            code = api.client.request(method, _example_path(path), json={}).status_code
             assert code == (200 if path in READ_ONLY_POSTS else 403), path
     assert api.refused("POST", f"{BOOK}/whatif", json={"save": "fork"})[0] == 403
 
 
-def test_a_token_opens_and_names_only_its_clusters(api: Api, tmp_path: Path) -> None:
+def test_token_can_read_list_and_save_only_its_allowed_clusters(api: Api, tmp_path: Path) -> None:
     for cluster in ("default", "stage", "stage-hidden"):
         api.post(f"/clusters/{cluster}{PODS}", pod("a"))
     require_tokens(api, tmp_path, ada=ADMIN | {"clusters": ["default", "stage", "fork"]})
@@ -129,7 +129,7 @@ def test_a_token_opens_and_names_only_its_clusters(api: Api, tmp_path: Path) -> 
     assert [reply.status_code for reply in saved] == [200, 403]
 
 
-def test_the_log_names_the_user_apart_from_gangers_own_actors(api: Api, tmp_path: Path) -> None:
+def test_log_records_authenticated_actor_with_a_user_prefix(api: Api, tmp_path: Path) -> None:
     require_tokens(api, tmp_path, scheduler=ADMIN)
     api.client.headers.update(bearer("scheduler"))
     api.post(NODES, node("n"))
@@ -138,12 +138,12 @@ def test_the_log_names_the_user_apart_from_gangers_own_actors(api: Api, tmp_path
     assert {each["event"]["actor"] for each in api.get(f"{BOOK}/log")["items"]} == {"user:scheduler"}
 
 
-def test_open_routes_name_nothing(api: Api, tmp_path: Path) -> None:
+def test_unauthenticated_routes_reveal_no_cluster_names(api: Api, tmp_path: Path) -> None:
     require_tokens(api, tmp_path)
     assert api.client.get("/readyz").text == "ok"
     api.clusters.store.change_feed.failure = StoreError("of the cluster default")
     assert api.client.get("/readyz").status_code == 503
-    for path in map(_filled, OPEN_PATHS):
+    for path in map(_example_path, OPEN_PATHS):
         own, unknown = (api.client.get(f"/clusters/{name}{path}?at=yesterday") for name in ("default", "x"))
         assert own.status_code == unknown.status_code
         assert path.endswith(".css") or "default" not in api.client.get(path).text
@@ -151,7 +151,7 @@ def test_open_routes_name_nothing(api: Api, tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("lost", [{"expires": "2001-01-01T00:00:00Z"}, {"namespaces": ["b"]}], ids=str)
 @pytest.mark.parametrize(("path", "query"), [(PODS, b"watch=1"), (f"{BOOK}/log", b"")])
-def test_a_stream_ends_with_its_rights(
+def test_watch_and_log_streams_end_when_the_token_loses_access(
     api: Api, tmp_path: Path, path: str, query: bytes, lost: dict[str, Any]
 ) -> None:
     api.post(PODS, pod("pod-1"))

@@ -21,7 +21,7 @@ OTHER_SITE = (403, "Forbidden", "requests by web pages of other sites are refuse
         pytest.param("ganger ganger.example.com Ganger.Example.com.:8470", id="given"),
     ],
 )
-def test_names_by_which_a_server_is_reached(hosts: str) -> None:
+def test_host_header_may_be_localhost_an_ip_or_a_configured_name(hosts: str) -> None:
     client = TestClient(CrossSiteGuard(PlainTextResponse("ok"), ["ganger.EXAMPLE.com", "ganger"]))
     answers = {host: client.get("/", headers={"Host": host}).text for host in hosts.split()}
     assert answers == dict.fromkeys(answers, "ok")
@@ -38,7 +38,7 @@ def test_names_by_which_a_server_is_reached(hosts: str) -> None:
         pytest.param("localhost,evil.example", id="several"),
     ],
 )
-def test_other_names_are_refused_for_reading_too(api: Api, hosts: str) -> None:
+def test_unknown_or_malformed_host_header_is_rejected_even_for_get(api: Api, hosts: str) -> None:
     for host in hosts.split():
         for path in ("/livez", "/metrics", "/ui", "/clusters/default/ui", PODS, f"{BOOK}/queue", "/nothing"):
             code, reason, message = api.refused("GET", path, headers={"Host": host})
@@ -46,7 +46,7 @@ def test_other_names_are_refused_for_reading_too(api: Api, hosts: str) -> None:
             assert message.startswith(f'Host: Invalid value: "{host}": must be ')
 
 
-def test_a_request_names_one_host(api: Api) -> None:
+def test_request_with_two_host_headers_returns_400(api: Api) -> None:
     request = api.client.build_request("GET", "/livez")
     several = httpx2.Headers([("Host", "localhost"), ("Host", "localhost")])
     request.headers = several
@@ -72,7 +72,7 @@ BY_A_PAGE = [
 
 
 @pytest.mark.parametrize("headers", BY_A_PAGE)
-def test_what_pages_of_others_send_is_refused(api: Api, headers: dict[str, str]) -> None:
+def test_cross_site_request_returns_403_for_every_method(api: Api, headers: dict[str, str]) -> None:
     api.post(PODS, pod("p"))
     for method in ("GET", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"):
         path = PODS if method == "POST" else f"{PODS}/p"
@@ -92,12 +92,12 @@ def test_what_pages_of_others_send_is_refused(api: Api, headers: dict[str, str])
         pytest.param({"Origin": "http://LOCALHOST:80"}, id="the same, written otherwise"),
     ],
 )
-def test_its_own_pages_may_do_everything(api: Api, headers: dict[str, str]) -> None:
+def test_same_origin_requests_may_read_and_write(api: Api, headers: dict[str, str]) -> None:
     assert api.client.post(PODS, json=pod("p"), headers=headers).status_code == 201
     assert api.client.get(f"{PODS}/p", headers=headers).status_code == 200
 
 
-def test_links_from_elsewhere_lead_here(api: Api) -> None:
+def test_cross_site_navigation_is_allowed_for_get_but_not_post(api: Api) -> None:
     followed = {"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "navigate", "Sec-Fetch-Dest": "document"}
     assert api.client.get("/ui", headers=followed).status_code == 200
     assert api.refused("POST", f"{BOOK}/replay", headers=followed) == OTHER_SITE
@@ -106,8 +106,8 @@ def test_links_from_elsewhere_lead_here(api: Api) -> None:
 @pytest.mark.parametrize(
     "media_type", [None, "", "text/plain", "text/plain; a=application/json", "multipart/form-data"]
 )
-def test_a_body_says_its_format(api: Api, media_type: str | None) -> None:
-    """Pages may send those three without asking, and a body of no format."""
+def test_body_with_missing_or_form_content_type_returns_415(api: Api, media_type: str | None) -> None:
+    """A page of another site can send these types, or none, without a CORS preflight."""
     api.post(PODS, pod("p"))
     headers = {} if media_type is None else {"Content-Type": media_type}
     for method in ("POST", "PUT", "PATCH", "DELETE"):
@@ -117,7 +117,7 @@ def test_a_body_says_its_format(api: Api, media_type: str | None) -> None:
     assert api.refused("PUT", f"{BOOK}/config", content=b"{}", headers=headers)[0] == 415
 
 
-def test_without_a_body_there_is_no_format(api: Api) -> None:
+def test_request_without_a_body_needs_no_content_type(api: Api) -> None:
     api.post(PODS, pod("p"))
     assert api.client.post(f"{BOOK}/whatif").status_code == 200
     assert api.client.delete(f"{PODS}/p").status_code == 200

@@ -14,23 +14,23 @@ from ganger.api.auth.reviews import ACCESS_REVIEWS, CACHE_TTL_US, TOKEN_REVIEWS,
 from ganger.api.auth.server_options import ServerOptions
 from ganger.sources.api_server.errors import ClusterError
 from ganger.sources.api_server.opening import find_access
-from support.api_servers.scripted_api_server import Reply, ScriptedApiServer, made, write_kubeconfig
+from support.api_servers.scripted_api_server import Reply, ScriptedApiServer, http_reply, write_kubeconfig
 from support.running.api_world import BOOK, CORE, NODES, PODS, SCHEDULING, Api
 from support.running.tokens import bearer, token_of
 
 ADA = {"uid": "7", "groups": ["research"], "extra": {"scopes": ["read"]}}
 
 
-def _status(**fields: Any) -> Reply:
-    return made({"status": fields}, "201 Created")
+def _review_reply(**fields: Any) -> Reply:
+    return http_reply({"status": fields}, "201 Created")
 
 
 @pytest.fixture
 def kubernetes(api: Api, tmp_path: Path) -> Iterator[ScriptedApiServer]:
     """The API server that `api` asks. At first it allows everything to the user ada."""
     with ScriptedApiServer().running() as server:
-        server.answer(TOKEN_REVIEWS, _status(authenticated=True, user={"username": "ada", **ADA}))
-        server.answer(ACCESS_REVIEWS, _status(allowed=True))
+        server.answer(TOKEN_REVIEWS, _review_reply(authenticated=True, user={"username": "ada", **ADA}))
+        server.answer(ACCESS_REVIEWS, _review_reply(allowed=True))
         access = find_access(kubeconfig=write_kubeconfig(tmp_path, server.url))
         with closing(KubernetesAuthority(access, "default", api.clock.now)) as reviews:
             api.app.state.policy = AccessPolicy(reviews)
@@ -64,8 +64,10 @@ def kubernetes(api: Api, tmp_path: Path) -> Iterator[ScriptedApiServer]:
         (f"PUT {BOOK}/config", f"verb=put path={BOOK}/config"),
     ],
 )
-def test_what_is_asked(api: Api, kubernetes: ScriptedApiServer, asked: str, attributes: str) -> None:
-    kubernetes.answer(ACCESS_REVIEWS, _status(allowed=False))
+def test_each_request_sends_the_matching_subject_access_review(
+    api: Api, kubernetes: ScriptedApiServer, asked: str, attributes: str
+) -> None:
+    kubernetes.answer(ACCESS_REVIEWS, _review_reply(allowed=False))
     assert api.refused(*asked.split())[0] == 403
     token, *_, right = (json.loads(each.body)["spec"] for each in kubernetes.requests)
     field = "nonResourceAttributes" if "path=" in attributes else "resourceAttributes"
@@ -76,15 +78,17 @@ def test_what_is_asked(api: Api, kubernetes: ScriptedApiServer, asked: str, attr
 @pytest.mark.parametrize(
     ("review", "reply", "code"),
     [
-        pytest.param(TOKEN_REVIEWS, _status(error="expired"), 401, id="expired"),
-        pytest.param(ACCESS_REVIEWS, _status(evaluationError="no role"), 403, id="revoked"),
-        pytest.param(TOKEN_REVIEWS, made({}, "429 Too Many Requests"), 503, id="busy"),
-        pytest.param(ACCESS_REVIEWS, made(b"<html>"), 503, id="not Kubernetes"),
+        pytest.param(TOKEN_REVIEWS, _review_reply(error="expired"), 401, id="expired"),
+        pytest.param(ACCESS_REVIEWS, _review_reply(evaluationError="no role"), 403, id="revoked"),
+        pytest.param(TOKEN_REVIEWS, http_reply({}, "429 Too Many Requests"), 503, id="busy"),
+        pytest.param(ACCESS_REVIEWS, http_reply(b"<html>"), 503, id="not Kubernetes"),
         pytest.param(ACCESS_REVIEWS, Reply(b"", ends=True), 503, id="no answer"),
-        pytest.param(ACCESS_REVIEWS, Reply(_status(allowed=True).content[:-1], ends=True), 503, id="cut"),
+        pytest.param(
+            ACCESS_REVIEWS, Reply(_review_reply(allowed=True).content[:-1], ends=True), 503, id="cut"
+        ),
     ],
 )
-def test_a_yes_holds_only_for_seconds(
+def test_cached_approval_expires_and_a_failing_review_then_denies(
     api: Api, kubernetes: ScriptedApiServer, review: str, reply: Reply, code: int
 ) -> None:
     api.get(PODS)
@@ -94,25 +98,29 @@ def test_a_yes_holds_only_for_seconds(
     assert api.refused("GET", PODS)[0] == code
 
 
-def test_a_yes_is_not_for_the_same_name_with_other_groups(api: Api, kubernetes: ScriptedApiServer) -> None:
+def test_cached_approval_is_not_reused_for_same_user_with_other_groups(
+    api: Api, kubernetes: ScriptedApiServer
+) -> None:
     api.get(PODS)
-    kubernetes.answer(TOKEN_REVIEWS, _status(authenticated=True, user={"username": "ada"}))
-    kubernetes.answer(ACCESS_REVIEWS, _status(allowed=False))
+    kubernetes.answer(TOKEN_REVIEWS, _review_reply(authenticated=True, user={"username": "ada"}))
+    kubernetes.answer(ACCESS_REVIEWS, _review_reply(allowed=False))
     assert api.refused("GET", PODS, headers=bearer("other"))[0] == 403
 
 
 @pytest.mark.usefixtures("kubernetes")
-def test_all_rights_in_one_kubernetes_open_no_other_cluster(api: Api) -> None:
+def test_kubernetes_rbac_rights_grant_no_access_to_other_clusters(api: Api) -> None:
     assert api.refused("GET", f"/clusters/other{PODS}")[0] == 403
 
 
-def test_a_server_which_may_not_review_names_the_role(api: Api, kubernetes: ScriptedApiServer) -> None:
+def test_forbidden_access_review_error_names_the_auth_delegator_role(
+    api: Api, kubernetes: ScriptedApiServer
+) -> None:
     kubernetes.forbid("subjectaccessreviews")
     with pytest.raises(ClusterError, match="system:auth-delegator"):
         api.app.state.policy.authority.check_reviews_allowed()
 
 
-def test_only_the_newest_answers_are_kept() -> None:
+def test_review_cache_evicts_its_oldest_entry_when_full() -> None:
     recent, numbers = TtlCache[int](2, 1, lambda: 0), iter(range(9))
     assert [recent.get_or_compute(question, lambda: next(numbers)) for question in "abacba"] == [
         0,
@@ -125,9 +133,11 @@ def test_only_the_newest_answers_are_kept() -> None:
 
 
 @pytest.mark.parametrize(("audiences", "code"), [(["ganger"], 200), (["other"], 401), ([], 401)])
-def test_a_token_must_be_for_the_audience(api, kubernetes, tmp_path, audiences, code) -> None:
+def test_token_without_the_configured_audience_returns_401(
+    api, kubernetes, tmp_path, audiences, code
+) -> None:
     user = {"username": "ada"}
-    kubernetes.answer(TOKEN_REVIEWS, _status(authenticated=True, user=user, audiences=audiences))
+    kubernetes.answer(TOKEN_REVIEWS, _review_reply(authenticated=True, user=user, audiences=audiences))
     kubeconfig = write_kubeconfig(tmp_path, kubernetes.url)
     options = ServerOptions(
         host="", port=0, auth="kubernetes", kubeconfig=kubeconfig, token_audiences=("ganger",)

@@ -21,7 +21,9 @@ def _with_tokens(api: Api, tmp_path: Path) -> None:
     ("scheme", "origin", "secure"),
     [("http", "http", ""), ("https", "https", "; Secure"), ("http", "https", "; Secure")],
 )
-def test_the_cookie(api: Api, scheme: str, origin: str, secure: str) -> None:
+def test_sign_in_cookie_is_http_only_and_secure_over_https(
+    api: Api, scheme: str, origin: str, secure: str
+) -> None:
     reply = api.client.post(
         f"{scheme}://localhost/ui/sign-in", data=FORM, headers={"Origin": f"{origin}://localhost"}
     )
@@ -30,14 +32,14 @@ def test_the_cookie(api: Api, scheme: str, origin: str, secure: str) -> None:
     )
 
 
-def test_the_cookie_only_reads(api: Api) -> None:
+def test_sign_in_cookie_authorizes_reads_but_not_writes(api: Api) -> None:
     api.client.post("/ui/sign-in", data=FORM)
     reply = api.client.get(PODS)
     assert (reply.status_code, reply.headers["cache-control"]) == (200, "no-store")
     assert api.refused("POST", PODS, json=pod("a"))[0] == 401
 
 
-def test_it_redirects_only_to_own_pages(api: Api) -> None:
+def test_sign_in_redirects_only_to_the_servers_own_pages(api: Api) -> None:
     own = ["/ui/pods?at=-2h", "/clusters/a.b/ui/namespaces/a/pods/b-0"]
     others = ["", "//evil.test", "https://evil.test/ui", "/\\evil.test", "/ui/..//evil.test", "/ui?\r\nA: b"]
     for wanted in own + others:

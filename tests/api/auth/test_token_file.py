@@ -13,7 +13,7 @@ from support.running.tokens import bearer, require_tokens, write_tokens
 ENTRY = "user: a, token: secret-0123456789, namespaces: [a]"
 
 
-def test_what_a_tenant_may_do(api: Api, tmp_path: Path) -> None:
+def test_tenant_token_opens_own_pages_but_not_metrics_or_namespace_delete(api: Api, tmp_path: Path) -> None:
     require_tokens(api, tmp_path, ada={"namespaces": ["default"], "write": True})
     api.client.headers.update(bearer("ada"))
     api.post(PODS, pod("a"))
@@ -24,7 +24,7 @@ def test_what_a_tenant_may_do(api: Api, tmp_path: Path) -> None:
     assert api.refused("GET", "/metrics")[2] == 'forbidden: User "ada" cannot get path "/metrics"'
 
 
-def test_expiry_and_changes_hold_at_once(api: Api, tmp_path: Path) -> None:
+def test_token_expiry_and_file_edits_take_effect_immediately(api: Api, tmp_path: Path) -> None:
     end = api.clock.now() + 1_000_000
     require_tokens(api, tmp_path, ada={"namespaces": ["*"], "expires": rfc3339(end)})
     api.client.headers.update(bearer("ada"))
@@ -48,7 +48,9 @@ def test_expiry_and_changes_hold_at_once(api: Api, tmp_path: Path) -> None:
         (f"{{{ENTRY}", "line 1: must be valid YAML"),
     ],
 )
-def test_a_mistake_is_named_without_the_token(tmp_path: Path, entries: str, said: str) -> None:
+def test_invalid_token_file_error_names_the_fault_but_not_the_secret(
+    tmp_path: Path, entries: str, said: str
+) -> None:
     (tmp_path / "tokens").write_text(f"tokens: [{entries}]")
     with pytest.raises(BadTokenFile, match=said) as raised:
         TokenFile(tmp_path / "tokens", "default")
@@ -56,7 +58,7 @@ def test_a_mistake_is_named_without_the_token(tmp_path: Path, entries: str, said
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-le", "utf-32"])
-def test_a_file_that_windows_saved(tmp_path, encoding) -> None:
+def test_token_file_with_windows_encodings_and_crlf_is_read(tmp_path, encoding) -> None:
     text = f"tokens:\r\n- user: ada\r\n  token: {'t' * 16}\r\n  namespaces: [a]\r\n"
     (tmp_path / "tokens").write_bytes(text.encode(encoding))
     assert TokenFile(tmp_path / "tokens", "default").authenticate("t" * 16).user == "ada"

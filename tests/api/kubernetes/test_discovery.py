@@ -5,7 +5,7 @@ import pytest
 from support.running.api_world import Api
 
 
-def test_groups_and_versions(api: Api) -> None:
+def test_discovery_lists_api_groups_with_first_version_preferred(api: Api) -> None:
     assert api.get("/api")["versions"] == ["v1"]
     groups = {each["name"]: each for each in api.get("/apis")["groups"]}
     assert {name: [each["version"] for each in group["versions"]] for name, group in groups.items()} == {
@@ -38,13 +38,13 @@ def test_groups_and_versions(api: Api) -> None:
         pytest.param("/apis/events.k8s.io/v1", "events", id="events"),
     ],
 )
-def test_resources(api: Api, path: str, names: str) -> None:
+def test_each_group_version_lists_its_resources(api: Api, path: str, names: str) -> None:
     found = api.get(path)
     assert found["groupVersion"] == path.removeprefix("/apis/").removeprefix("/api/")
     assert " ".join(each["name"] for each in found["resources"]) == names
 
 
-def test_every_verb_that_is_named_has_its_route(api: Api) -> None:
+def test_every_verb_advertised_in_discovery_has_a_route(api: Api) -> None:
     documented: dict[str, Any] = api.app.openapi()["paths"]
     methods = {"create": "post", "delete": "delete", "get": "get", "list": "get", "patch": "patch"}
     methods |= {"deletecollection": "delete", "update": "put", "watch": "get"}
@@ -65,18 +65,18 @@ def test_every_verb_that_is_named_has_its_route(api: Api) -> None:
 
 
 @pytest.mark.parametrize("path", ["/version", "/api", "/apis", "/api/v1", "/apis/policy", "/apis/policy/v1"])
-def test_a_slash_at_the_end_changes_nothing(api: Api, path: str) -> None:
+def test_discovery_paths_ignore_a_trailing_slash(api: Api, path: str) -> None:
     assert api.get(f"{path}/") == api.get(path)
     assert api.get(f"/clusters/default{path}/") == api.get(path)
 
 
-def test_version_names_both(api: Api) -> None:
+def test_version_route_reports_kubernetes_1_37_with_ganger_suffix(api: Api) -> None:
     version = api.get("/version")
     assert (version["major"], version["minor"]) == ("1", "37")
     assert version["gitVersion"].startswith("v1.37.0+ganger-")
 
 
-def test_openapi_says_what_each_group_takes(api: Api) -> None:
+def test_openapi_v3_has_the_same_kinds_and_verbs_as_discovery(api: Api) -> None:
     found = api.get("/openapi/v3")["paths"]
     resources = {path: api.get(f"/{path}")["resources"] for path in found}
     assert sorted(found) == [
@@ -110,7 +110,7 @@ def test_openapi_says_what_each_group_takes(api: Api) -> None:
     assert api.refused("GET", "/openapi/v3/apis/apps/v1")[0] == 404
 
 
-def test_openapi_in_version_2_says_the_same(api: Api) -> None:
+def test_openapi_v2_has_the_same_paths_and_schemas_as_v3(api: Api) -> None:
     older = api.get("/openapi/v2")
     newer = [api.get(where["serverRelativeURL"]) for where in api.get("/openapi/v3")["paths"].values()]
     assert older["swagger"] == "2.0"
@@ -121,7 +121,7 @@ def test_openapi_in_version_2_says_the_same(api: Api) -> None:
     assert {"name": "fieldValidation", "in": "query", "type": "string"} in patch["parameters"]
 
 
-def test_openapi_is_not_written_in_protobuf(api: Api) -> None:
+def test_openapi_request_for_protobuf_returns_406(api: Api) -> None:
     protobuf = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
     assert api.refused("GET", "/openapi/v2", headers={"Accept": protobuf}) == (
         406,

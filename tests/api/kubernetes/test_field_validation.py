@@ -28,7 +28,9 @@ def _send(api: Api, method: str, mode: str | None) -> Any:
 @pytest.mark.parametrize(
     ("mode", "warned"), [(None, True), ("", True), ("Warn", True), ("Ignore", False)], ids=str
 )
-def test_unknown_fields_are_named_or_not(api: Api, method: str, mode: str | None, warned: bool) -> None:
+def test_unknown_field_is_stored_with_a_warning_unless_mode_is_ignore(
+    api: Api, method: str, mode: str | None, warned: bool
+) -> None:
     if method != "POST":
         api.post(PODS, pod("p"))
     reply = _send(api, method, mode)
@@ -44,14 +46,14 @@ def test_unknown_fields_are_named_or_not(api: Api, method: str, mode: str | None
         pytest.param("PATCH", (422, "Invalid", PATCHED), id="patch"),
     ],
 )
-def test_unknown_fields_are_refused(api: Api, method: str, expected: tuple[int, str, str]) -> None:
+def test_strict_mode_rejects_unknown_fields(api: Api, method: str, expected: tuple[int, str, str]) -> None:
     if method != "POST":
         api.post(PODS, pod("p"))
     body = _send(api, method, "Strict").json()
     assert (body["code"], body["reason"], body["message"]) == expected
 
 
-def test_a_patch_is_not_blamed_for_what_was_there(api: Api) -> None:
+def test_strict_patch_ignores_unknown_fields_already_stored(api: Api) -> None:
     api.post(PODS, pod("p", colour=1))
     patch = json.dumps({"metadata": {"labels": {"a": "b"}}})
     headers = {"Content-Type": MERGE_PATCH}
@@ -59,7 +61,7 @@ def test_a_patch_is_not_blamed_for_what_was_there(api: Api) -> None:
     assert (reply.status_code, reply.json()["metadata"]["labels"]) == (200, {"a": "b"})
 
 
-def test_no_other_mode(api: Api) -> None:
+def test_unsupported_field_validation_mode_returns_400(api: Api) -> None:
     assert api.refused("POST", f"{PODS}?fieldValidation=Maybe", json=pod("p")) == (
         400,
         "BadRequest",

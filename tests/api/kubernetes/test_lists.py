@@ -48,11 +48,13 @@ def _names(body: Any) -> str:
         pytest.param(PODS, "nonsense=1", "abcd", id="unknown parameters are ignored"),
     ],
 )
-def test_what_is_listed(pods_on_nodes: Api, path: str, query: str, expected: str) -> None:
+def test_list_filters_by_namespace_selectors_and_resource_version(
+    pods_on_nodes: Api, path: str, query: str, expected: str
+) -> None:
     assert _names(pods_on_nodes.get(f"{path}?{query}")) == expected
 
 
-def test_the_version_of_a_list_is_the_position(pods_on_nodes: Api) -> None:
+def test_list_resource_version_is_the_log_position(pods_on_nodes: Api) -> None:
     assert pods_on_nodes.get(PODS)["metadata"] == {"resourceVersion": "5"}
     assert pods_on_nodes.get(f"{PODS}?at=2")["metadata"] == {"resourceVersion": "2"}
     assert pods_on_nodes.get(NODES) == {
@@ -63,7 +65,7 @@ def test_the_version_of_a_list_is_the_position(pods_on_nodes: Api) -> None:
     }
 
 
-def test_pages_are_of_one_moment(pods_on_nodes: Api) -> None:
+def test_paginated_list_omits_objects_created_after_the_first_page(pods_on_nodes: Api) -> None:
     first = pods_on_nodes.get(f"{PODS}?limit=2")
     assert (_names(first), first["metadata"]["remainingItemCount"]) == ("ab", 2)
     pods_on_nodes.post(PODS, pod("cc"))
@@ -71,7 +73,7 @@ def test_pages_are_of_one_moment(pods_on_nodes: Api) -> None:
     assert (_names(second), second["metadata"]) == ("cd", {"resourceVersion": "5"})
 
 
-def test_pages_of_what_is_selected_are_not_counted(pods_on_nodes: Api) -> None:
+def test_paginated_list_with_selector_has_no_remaining_item_count(pods_on_nodes: Api) -> None:
     first = pods_on_nodes.get(f"{CORE}/pods?limit=1&labelSelector=app")
     assert (_names(first), sorted(first["metadata"])) == ("a", ["continue", "resourceVersion"])
     token = first["metadata"]["continue"]
@@ -79,7 +81,7 @@ def test_pages_of_what_is_selected_are_not_counted(pods_on_nodes: Api) -> None:
     assert (_names(second), sorted(second["metadata"])) == ("e", ["resourceVersion"])
 
 
-def test_objects_as_they_were(api: Api) -> None:
+def test_get_with_at_parameter_returns_the_object_as_of_that_time(api: Api) -> None:
     (before,) = api.post(GROUPS, group("g", min_count=1))
     api.clock.advance_to(api.clock.now() + 10_000_000)
     api.post(PODS, pod("p", group="g"))
@@ -195,6 +197,8 @@ def test_objects_as_they_were(api: Api) -> None:
         ),
     ],
 )
-def test_what_cannot_be_listed(api: Api, path: str, expected: tuple[int, str, str]) -> None:
+def test_list_rejects_invalid_options_and_future_positions(
+    api: Api, path: str, expected: tuple[int, str, str]
+) -> None:
     api.post(NODES, node("n"))
     assert api.refused("GET", path) == expected

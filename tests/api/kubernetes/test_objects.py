@@ -60,7 +60,9 @@ NAMESPACE = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "team
         ),
     ],
 )
-def test_the_life_of_an_object(api_on_both: Api, collection: str, manifest: dict[str, Any]) -> None:
+def test_each_kind_can_be_created_read_listed_replaced_and_deleted(
+    api_on_both: Api, collection: str, manifest: dict[str, Any]
+) -> None:
     api = api_on_both
     name = manifest["metadata"]["name"]
     (created,) = api.post(collection, manifest)
@@ -81,7 +83,7 @@ def test_the_life_of_an_object(api_on_both: Api, collection: str, manifest: dict
     assert name not in [item["metadata"]["name"] for item in api.get(collection)["items"]]
 
 
-def test_a_replacement_of_an_old_version_is_refused(api: Api) -> None:
+def test_put_with_stale_resource_version_returns_409(api: Api) -> None:
     (created,) = api.post(GROUPS, group("dup", min_count=2))
     newer = created | {"spec": created["spec"] | {"schedulingPolicy": {"gang": {"minCount": 3}}}}
     assert api.client.put(f"{GROUPS}/dup", json=newer).status_code == 200
@@ -163,7 +165,7 @@ REFUSED = [
 
 
 @pytest.mark.parametrize(("path", "manifest", "status"), REFUSED)
-def test_a_refusal_is_a_whole_status_and_leaves_no_trace(
+def test_rejected_create_returns_full_status_and_logs_no_event(
     api: Api, path: str, manifest: dict[str, Any], status: dict[str, Any]
 ) -> None:
     api.post(PODS, pod("there"))
@@ -270,7 +272,7 @@ def test_a_refusal_is_a_whole_status_and_leaves_no_trace(
         ),
     ],
 )
-def test_requests_that_are_wrong(
+def test_invalid_write_request_returns_its_error_and_logs_no_event(
     api: Api, method: str, path: str, body: Any, expected: tuple[int, str]
 ) -> None:
     code, _, message = api.refused(method, path, json=body)
@@ -278,7 +280,7 @@ def test_requests_that_are_wrong(
     assert api.served.cluster.log.head().position == 0
 
 
-def test_a_body_need_not_repeat_what_the_path_says(api: Api) -> None:
+def test_create_defaults_kind_version_and_namespace_from_the_path(api: Api) -> None:
     (created,) = api.post(PODS, {"metadata": {"name": "p"}, "spec": pod("p")["spec"]})
     assert (created["apiVersion"], created["kind"], created["metadata"]["namespace"]) == (
         "v1",
@@ -287,20 +289,20 @@ def test_a_body_need_not_repeat_what_the_path_says(api: Api) -> None:
     )
 
 
-def test_yaml_is_taken_too(api: Api) -> None:
+def test_create_accepts_a_yaml_body(api: Api) -> None:
     reply = api.client.post(
         NODES, content=yaml.safe_dump(node("n")), headers={"Content-Type": "application/yaml; charset=utf-8"}
     )
     assert (reply.status_code, reply.json()["metadata"]["name"]) == (201, "n")
 
 
-def test_numbers_are_exact(api: Api) -> None:
+def test_json_float_quantity_is_parsed_without_rounding_error(api: Api) -> None:
     body = json.dumps(node("n")).replace('"8"', "0.1")
     reply = api.client.post(NODES, content=body, headers={"Content-Type": "application/json"})
     assert reply.json()["status"]["allocatable"]["cpu"] == "100m"
 
 
-def test_what_admission_warns_of_is_a_header(api: Api) -> None:
+def test_admission_warning_is_returned_in_the_warning_header(api: Api) -> None:
     reply = api.client.post(PODS, json=pod("p", runtimeClassName="x"))
     assert reply.status_code == 201
     (warning,) = reply.headers.get_list("warning")
@@ -319,7 +321,7 @@ def test_a_dry_run_admits_and_changes_nothing(api: Api) -> None:
     assert [item["metadata"]["name"] for item in api.get(PODS)["items"]] == ["kept"]
 
 
-def test_groups_are_read_and_written_in_both_versions(api: Api) -> None:
+def test_pod_group_created_in_v1alpha3_is_served_in_both_versions(api: Api) -> None:
     alpha = group("g", min_count=1) | {"apiVersion": "scheduling.k8s.io/v1alpha3"}
     (created,) = api.post(ALPHA_GROUPS, alpha)
     beta = api.get(f"{GROUPS}/g")
@@ -338,7 +340,7 @@ def test_groups_are_read_and_written_in_both_versions(api: Api) -> None:
         pytest.param(PODS, "p", pod("p", node="n"), {"phase": "Succeeded"}, id="Pod"),
     ],
 )
-def test_status_is_replaced_by_itself(
+def test_put_on_status_subresource_changes_status_but_not_spec(
     api: Api, collection: str, name: str, manifest: dict[str, Any], status: dict[str, Any]
 ) -> None:
     (created,) = api.post(collection, manifest)
@@ -351,7 +353,7 @@ def test_status_is_replaced_by_itself(
     assert shown["spec"] == created["spec"]
 
 
-def test_a_bound_pod_is_deleted_with_grace_a_waiting_one_at_once(api: Api) -> None:
+def test_bound_pod_is_deleted_gracefully_and_pending_pod_immediately(api: Api) -> None:
     api.post(PODS, pod("waiting"), pod("bound", node="n"))
     gone = api.client.delete(f"{PODS}/waiting")
     assert (gone.json()["kind"], gone.json()["metadata"]["name"]) == ("Pod", "waiting")
@@ -364,7 +366,7 @@ def test_a_bound_pod_is_deleted_with_grace_a_waiting_one_at_once(api: Api) -> No
     assert api.get(PODS)["items"] == []
 
 
-def test_what_is_gone_at_once_is_said_in_a_status(api: Api) -> None:
+def test_deleting_a_node_returns_a_success_status(api: Api) -> None:
     (created,) = api.post(NODES, node("n"))
     assert api.client.delete(f"{NODES}/n").json() == {
         "kind": "Status",
@@ -386,7 +388,9 @@ def test_what_is_gone_at_once_is_said_in_a_status(api: Api) -> None:
         ),
     ],
 )
-def test_preconditions_of_a_deletion(api: Api, preconditions: dict[str, str], part: str) -> None:
+def test_delete_with_unmet_precondition_returns_409(
+    api: Api, preconditions: dict[str, str], part: str
+) -> None:
     (created,) = api.post(PODS, pod("p"))
     code, reason, message = api.refused("DELETE", f"{PODS}/p", json={"preconditions": preconditions})
     assert (code, reason) == (409, "Conflict")
@@ -396,7 +400,7 @@ def test_preconditions_of_a_deletion(api: Api, preconditions: dict[str, str], pa
     assert api.client.request("DELETE", f"{PODS}/p", json={"preconditions": met}).status_code == 200
 
 
-def test_a_group_stays_while_its_pods_run(api: Api) -> None:
+def test_deleted_pod_group_remains_until_its_pods_are_gone(api: Api) -> None:
     api.post(GROUPS, group("g", min_count=1))
     api.post(PODS, pod("p", group="g"))
     going = api.client.delete(f"{GROUPS}/g").json()
@@ -414,7 +418,7 @@ def test_a_group_stays_while_its_pods_run(api: Api) -> None:
         pytest.param("dryRun=All", "abc", id="a dry run"),
     ],
 )
-def test_the_objects_of_a_list_are_deleted(api: Api, query: str, left: str) -> None:
+def test_delete_collection_removes_and_returns_the_selected_pods(api: Api, query: str, left: str) -> None:
     api.post(PODS, pod("a", labels={"app": "x"}), pod("b"), pod("c", labels={"app": "y"}))
     api.post("/api/v1/namespaces/team/pods", pod("d", namespace="team"))
     before = {item["metadata"]["name"]: item for item in api.get(PODS)["items"]}
@@ -428,7 +432,7 @@ def test_the_objects_of_a_list_are_deleted(api: Api, query: str, left: str) -> N
 
 
 @pytest.mark.parametrize("asked", ["query", "options"])
-def test_grace_has_64_bits(api: Api, asked: str) -> None:
+def test_grace_period_beyond_int64_returns_400(api: Api, asked: str) -> None:
     api.post(NODES, node("n"))
     api.post(PODS, pod("a", node="n"))
     given = {

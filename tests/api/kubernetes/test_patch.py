@@ -32,7 +32,7 @@ BUDGET = {
 
 
 def _patch(api: Api, path: str, media_type: str, patch: Any, **params: str) -> Any:
-    """The answer to a patch that is taken."""
+    """Send a patch that must succeed, and return the patched object."""
     reply = api.client.patch(
         path, content=json.dumps(patch), headers={"Content-Type": media_type}, params=params
     )
@@ -40,7 +40,7 @@ def _patch(api: Api, path: str, media_type: str, patch: Any, **params: str) -> A
     return reply.json()
 
 
-def _refused(api: Api, path: str, media_type: str, patch: Any) -> tuple[int, str, str]:
+def _patch_error(api: Api, path: str, media_type: str, patch: Any) -> tuple[int, str, str]:
     return api.refused(
         "PATCH", path, content=json.dumps(patch), headers={"Content-Type": f"{media_type}; charset=utf-8"}
     )
@@ -68,7 +68,9 @@ NOTING = {
 @pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("path", OBJECTS)
 @pytest.mark.parametrize("media_type", PATCH_TYPES)
-def test_an_annotation_is_all_that_changes(bound: Api, path: str, media_type: str) -> None:
+def test_annotation_patch_changes_nothing_else_and_is_idempotent(
+    bound: Api, path: str, media_type: str
+) -> None:
     before = bound.get(path)
     patched = _patch(bound, path, media_type, NOTING[media_type])
     head = bound.served.cluster.log.head().position
@@ -84,7 +86,7 @@ def test_an_annotation_is_all_that_changes(bound: Api, path: str, media_type: st
 @pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("path", OBJECTS)
 @pytest.mark.parametrize("part", ["", "/status"])
-def test_what_was_read_and_comes_back_changes_nothing(bound: Api, path: str, part: str) -> None:
+def test_writing_back_an_unmodified_object_logs_no_event(bound: Api, path: str, part: str) -> None:
     if part and path.startswith(GROUPS):
         return
     before = bound.get(path)
@@ -95,7 +97,7 @@ def test_what_was_read_and_comes_back_changes_nothing(bound: Api, path: str, par
     assert bound.served.cluster.log.head().position == head
 
 
-def test_a_patch_of_the_status_leaves_the_rest(bound: Api) -> None:
+def test_status_patch_merges_conditions_and_ignores_metadata(bound: Api) -> None:
     ready = {"type": "Ready", "status": "True"}
     patch = {"metadata": {"labels": {"a": "b"}}, "status": {"conditions": [ready]}}
     before = bound.get(f"{PODS}/p")
@@ -107,14 +109,14 @@ def test_a_patch_of_the_status_leaves_the_rest(bound: Api) -> None:
     assert stored["status"]["conditions"] == [ready]
 
 
-def test_a_status_that_ends_a_pod(bound: Api) -> None:
+def test_patching_pod_to_succeeded_frees_its_node_for_a_pending_pod(bound: Api) -> None:
     _patch(bound, f"{PODS}/p/status", MERGE_PATCH, {"status": {"phase": "Succeeded"}})
     bound.settle()
     assert bound.get(f"{PODS}/q")["spec"]["nodeName"] == "n"
 
 
-def test_a_patch_is_admitted_as_a_replacement_is(bound: Api) -> None:
-    assert _refused(bound, f"{GROUPS}/g", MERGE_PATCH, {"spec": {"priority": 3}})[:2] == (422, "Invalid")
+def test_patch_goes_through_the_same_validation_as_an_update(bound: Api) -> None:
+    assert _patch_error(bound, f"{GROUPS}/g", MERGE_PATCH, {"spec": {"priority": 3}})[:2] == (422, "Invalid")
     patch = [{"op": "replace", "path": "/spec/schedulingPolicy/gang/minCount", "value": 2}]
     _patch(bound, f"{GROUPS}/g", JSON_PATCH, patch)
     older = f"{GROUPS}/g".replace("v1beta1", "v1alpha3")
@@ -125,7 +127,7 @@ def test_a_patch_is_admitted_as_a_replacement_is(bound: Api) -> None:
     )
 
 
-def test_a_dry_run_changes_nothing(bound: Api) -> None:
+def test_dry_run_patch_returns_the_result_without_storing_it(bound: Api) -> None:
     before = bound.get(f"{NODES}/n")
     patched = _patch(bound, f"{NODES}/n", MERGE_PATCH, {"spec": {"unschedulable": True}}, dryRun="All")
     assert patched["spec"] == {"unschedulable": True}
@@ -133,7 +135,7 @@ def test_a_dry_run_changes_nothing(bound: Api) -> None:
 
 
 @pytest.mark.parametrize("method", ["PUT", "PATCH"])
-def test_the_last_finalizer_ends_an_object_under_deletion(api: Api, method: str) -> None:
+def test_removing_the_last_finalizer_deletes_a_terminating_object(api: Api, method: str) -> None:
     kept = pod("p") | {"metadata": {"name": "p", "finalizers": ["example.com/keep"]}}
     api.post(PODS, kept)
     assert api.client.delete(f"{PODS}/p").status_code == 200
@@ -150,7 +152,7 @@ def test_the_last_finalizer_ends_an_object_under_deletion(api: Api, method: str)
     assert api.refused("GET", f"{PODS}/p")[0] == 404
 
 
-def test_numbers_of_a_patch_are_exact(bound: Api) -> None:
+def test_float_quantity_in_a_patch_is_parsed_without_rounding_error(bound: Api) -> None:
     reply = bound.client.patch(
         f"{NODES}/n/status",
         content='{"status": {"allocatable": {"cpu": 1.1}}}',
@@ -293,13 +295,15 @@ CONFLICT = (
         ),
     ],
 )
-def test_what_is_refused(api: Api, media_type: str, patch: Any, expected: tuple[int, str, str]) -> None:
+def test_invalid_patch_returns_its_error_and_leaves_object_unchanged(
+    api: Api, media_type: str, patch: Any, expected: tuple[int, str, str]
+) -> None:
     (created,) = api.post(NODES, node("n"))
-    assert _refused(api, f"{NODES}/n", media_type, patch) == expected
+    assert _patch_error(api, f"{NODES}/n", media_type, patch) == expected
     assert api.get(f"{NODES}/n") == created
 
 
-def test_what_did_not_apply_is_said_beside(api: Api) -> None:
+def test_failed_json_patch_gives_its_reason_in_status_causes(api: Api) -> None:
     api.post(NODES, node("n"))
     reply = api.client.patch(
         f"{NODES}/n",
@@ -318,7 +322,7 @@ def test_what_did_not_apply_is_said_beside(api: Api) -> None:
 
 
 @pytest.mark.parametrize("media_type", PATCH_TYPES)
-def test_what_cannot_be_read_or_is_not_there(api: Api, media_type: str) -> None:
+def test_unparsable_patch_returns_400_and_missing_object_404(api: Api, media_type: str) -> None:
     api.post(NODES, node("n"))
     headers = {"Content-Type": media_type}
     for body in (b"", b"{", b'{"a": 1, "a": 2}', b"\xff", b"[" * 100_000):
@@ -326,16 +330,16 @@ def test_what_cannot_be_read_or_is_not_there(api: Api, media_type: str) -> None:
         assert (code, reason) == (400, "BadRequest")
         assert message.startswith("error decoding patch")
     patch = [] if media_type == JSON_PATCH else {}
-    assert _refused(api, f"{NODES}/m", media_type, patch) == (404, "NotFound", 'nodes "m" not found')
-    assert _refused(api, f"{GROUPS}/g/status", media_type, patch)[0] == 404
+    assert _patch_error(api, f"{NODES}/m", media_type, patch) == (404, "NotFound", 'nodes "m" not found')
+    assert _patch_error(api, f"{GROUPS}/g/status", media_type, patch)[0] == 404
 
 
 @pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     "op", ["add", "remove", "replace", "move", "copy", "test", "append", "mend", 1, None]
 )
-def test_every_malformed_operation_is_refused(bound: Api, op: Any) -> None:
-    """With each member missing, wrong, leading somewhere and nowhere."""
+def test_malformed_json_patch_operations_raise_only_client_errors(bound: Api, op: Any) -> None:
+    """Each field of the operation is missing, of a wrong type, or a path that exists or does not."""
     places = [
         ABSENT,
         "",
@@ -377,7 +381,7 @@ OPERATIONS = st.fixed_dictionaries(
     sent=st.tuples(st.just(JSON_PATCH), st.lists(OPERATIONS | VALUES, max_size=4))
     | st.tuples(st.sampled_from(PATCH_TYPES), VALUES | st.dictionaries(KEYS, VALUES))
 )
-def test_whatever_is_sent_is_taken_or_refused(api: Api, sent: tuple[str, Any]) -> None:
+def test_random_patch_is_applied_or_rejected_but_never_returns_500(api: Api, sent: tuple[str, Any]) -> None:
     media_type, patch = sent
     if api.client.get(f"{NODES}/n").status_code == 404:
         api.post(NODES, node("n", taints=[{"key": "k", "effect": "NoSchedule"}]))

@@ -82,7 +82,7 @@ SENT = [
 
 
 @pytest.mark.parametrize(("path", "body", "manifest"), SENT)
-def test_what_kubectl_sends_is_what_it_would_say_in_json(
+def test_kubectl_protobuf_body_creates_the_same_object_as_json(
     api: Api, path: str, body: bytes, manifest: dict[str, Any]
 ) -> None:
     assert read_protobuf(body) == manifest
@@ -107,7 +107,7 @@ def _body(version: bytes, kind: bytes, *fields: tuple[int, int | bytes]) -> byte
     return b"k8s\x00" + _message((1, _message((1, version), (2, kind))), (2, _message(*fields)))
 
 
-def test_options_of_a_deletion(api: Api) -> None:
+def test_protobuf_delete_options_apply_preconditions_dry_run_and_grace(api: Api) -> None:
     api.post(PODS, pod("p", node="n"))
     preconditions = _message((1, b"another"))
     headers = {"Content-Type": PROTOBUF}
@@ -132,7 +132,7 @@ METADATA = _message(
 )
 
 
-def test_metadata() -> None:
+def test_protobuf_metadata_decodes_labels_owners_and_finalizers() -> None:
     assert read_protobuf(_body(b"v1", b"Namespace", (1, METADATA)))["metadata"] == {
         "name": "x",
         "creationTimestamp": "1970-01-01T00:01:40Z",
@@ -175,7 +175,7 @@ def test_metadata() -> None:
         ),
     ],
 )
-def test_what_cannot_be_read(api: Api, body: bytes, said: str) -> None:
+def test_malformed_protobuf_body_returns_400_with_the_reason(api: Api, body: bytes, said: str) -> None:
     headers = {"Content-Type": PROTOBUF}
     assert api.refused("POST", f"{CORE}/namespaces", content=body, headers=headers) == (
         400,
@@ -184,7 +184,7 @@ def test_what_cannot_be_read(api: Api, body: bytes, said: str) -> None:
     )
 
 
-def test_a_kind_that_is_not_read(api: Api) -> None:
+def test_protobuf_body_of_an_unsupported_kind_returns_415(api: Api) -> None:
     code, reason, message = api.refused(
         "POST", PODS, content=_body(b"v1", b"Pod"), headers={"Content-Type": PROTOBUF}
     )
@@ -194,7 +194,9 @@ def test_a_kind_that_is_not_read(api: Api) -> None:
 
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(whole=st.sampled_from([NAMESPACE, PRIORITY_CLASS, MINIMUM, MAXIMUM]), data=st.data())
-def test_whatever_is_sent_is_read_or_refused(whole: bytes, data: st.DataObject) -> None:
+def test_randomly_corrupted_protobuf_is_decoded_or_cleanly_rejected(
+    whole: bytes, data: st.DataObject
+) -> None:
     damaged = bytearray(whole)
     for _ in range(data.draw(st.integers(1, 3))):
         damaged[data.draw(st.integers(0, len(damaged) - 1))] = data.draw(st.integers(0, 255))

@@ -33,7 +33,7 @@ LABELS = {"app": "trainer", "rack": "7", "ganger.dev/queue": "a"}
         pytest.param("ganger.dev/queue=a", True, id="key with a prefix"),
     ],
 )
-def test_labels(text: str, expected: bool) -> None:
+def test_label_selector_operators_match_labels_as_in_kubernetes(text: str, expected: bool) -> None:
     assert matches_labels(parse_label_selector(text), LABELS) is expected
 
 
@@ -49,7 +49,7 @@ def test_labels(text: str, expected: bool) -> None:
         pytest.param("app>x", "the value must be an integer", id="order of a word"),
     ],
 )
-def test_labels_that_cannot_be_read(text: str, part: str) -> None:
+def test_malformed_label_selector_raises_bad_request(text: str, part: str) -> None:
     with pytest.raises(BadRequest) as refusal:
         parse_label_selector(text)
     assert str(refusal.value).startswith(f'labelSelector: Invalid value: "{text}": ')
@@ -79,7 +79,9 @@ POD = {
         ),
     ],
 )
-def test_fields(text: str, kind: str, manifest: dict[str, object], expected: bool) -> None:
+def test_field_selector_matches_pod_and_node_fields(
+    text: str, kind: str, manifest: dict[str, object], expected: bool
+) -> None:
     assert matches_field_selector(parse_field_selector(text, kind), manifest) is expected
 
 
@@ -93,6 +95,8 @@ def test_fields(text: str, kind: str, manifest: dict[str, object], expected: boo
         pytest.param("nonsense", "Pod", "can't understand 'nonsense'", id="no operator"),
     ],
 )
-def test_fields_that_cannot_be_read(text: str, kind: str, message: str) -> None:
+def test_unsupported_or_malformed_field_selector_raises_bad_request(
+    text: str, kind: str, message: str
+) -> None:
     with pytest.raises(BadRequest, match=message):
         parse_field_selector(text, kind)

@@ -171,7 +171,9 @@ MERGES = [
 
 
 @pytest.mark.parametrize(("kind", "current", "patch", "expected"), MERGES)
-def test_what_a_patch_makes_of_an_object(kind: Kind, current: Any, patch: Any, expected: Any) -> None:
+def test_merge_applies_keys_and_directives_without_mutating_inputs(
+    kind: Kind, current: Any, patch: Any, expected: Any
+) -> None:
     before = copy.deepcopy((current, patch))
     assert strategic_merge(current, patch, merge_rules_of(kind)) == expected
     assert (current, patch) == before
@@ -215,7 +217,7 @@ def test_what_a_patch_makes_of_an_object(kind: Kind, current: Any, patch: Any, e
         ),
     ],
 )
-def test_what_is_no_patch(patch: Any, said: str) -> None:
+def test_malformed_strategic_merge_patch_raises_bad_request(patch: Any, said: str) -> None:
     current = {"metadata": {"finalizers": ["x/1"]}, "spec": {"containers": [{"name": "a"}]}}
     with pytest.raises(BadRequest) as refused:
         strategic_merge(current, patch, merge_rules_of(POD))
@@ -231,7 +233,7 @@ ITEMS = st.lists(
 
 
 @given(live=ITEMS, wanted=ITEMS)
-def test_the_patch_that_kubectl_would_send_leads_to_what_is_wanted(live: Any, wanted: Any) -> None:
+def test_kubectl_style_patch_yields_exactly_the_desired_containers(live: Any, wanted: Any) -> None:
     names = [item["name"] for item in wanted]
     gone = [{"name": item["name"], "$patch": "delete"} for item in live if item["name"] not in names]
     order = [{"name": name} for name in names]
@@ -241,6 +243,6 @@ def test_the_patch_that_kubectl_would_send_leads_to_what_is_wanted(live: Any, wa
 
 
 @given(live=ITEMS)
-def test_a_patch_with_what_is_there_changes_nothing(live: Any) -> None:
+def test_merging_an_object_with_itself_changes_nothing(live: Any) -> None:
     current = {"spec": {"containers": live}, "metadata": {"finalizers": ["x/1", "y/2"]}}
     assert strategic_merge(current, current, merge_rules_of(POD)) == current

@@ -89,7 +89,7 @@ def full(api: Api) -> Api:
         ),
     ],
 )
-def test_what_rows_say(full: Api, path: str, rows: list[str]) -> None:
+def test_table_response_has_the_expected_cells_for_each_kind(full: Api, path: str, rows: list[str]) -> None:
     listed = full.get(path)
     found = full.get(path, Accept=ACCEPT)
     assert ["|".join(row["cells"]) for row in found["rows"]] == rows
@@ -108,7 +108,7 @@ def test_every_kind_has_columns() -> None:
         assert build_table(resource.kind.name, (), TableFacts(now=0)).headers
 
 
-def test_one_object_is_one_row(full: Api) -> None:
+def test_get_as_table_returns_one_row_and_honours_include_object(full: Api) -> None:
     shown = full.get(f"{PODS}/p")
     found = full.get(f"{PODS}/p", Accept=ACCEPT)
     assert [row["cells"][0] for row in found["rows"]] == ["p"]
@@ -119,13 +119,13 @@ def test_one_object_is_one_row(full: Api) -> None:
     assert set(bare["rows"][0]) == {"cells"}
 
 
-def test_pages_of_a_table(full: Api) -> None:
+def test_table_is_paginated_with_limit_and_continue(full: Api) -> None:
     first = full.get(f"{PODS}?limit=2", Accept=ACCEPT)
     second = full.get(f"{PODS}?limit=2&continue={first['metadata']['continue']}", Accept=ACCEPT)
     assert [[row["cells"][0] for row in page["rows"]] for page in (first, second)] == [["p", "q"], ["r"]]
 
 
-def test_a_watch_in_tables(full: Api, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_watch_with_table_accept_header_streams_tables(full: Api, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("ganger.api.kubernetes.watch_start.DEFAULT_TIMEOUT_S", 0.0)
     text = full.client.get(f"{NODES}?watch=true", headers={"Accept": ACCEPT}).text
     line: dict[str, Any] = json.loads(text)
@@ -133,7 +133,9 @@ def test_a_watch_in_tables(full: Api, monkeypatch: pytest.MonkeyPatch) -> None:
     assert [row["cells"][0] for row in line["object"]["rows"]] == ["n"]
 
 
-def test_a_watch_shows_how_a_group_stands(full: Api, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_table_watch_of_pod_groups_shows_pod_counts_and_status(
+    full: Api, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("ganger.api.kubernetes.watch_start.DEFAULT_TIMEOUT_S", 0.0)
     text = full.client.get(f"{GROUPS}?watch=true&resourceVersion=1", headers={"Accept": ACCEPT}).text
     rows = [json.loads(line)["object"]["rows"] for line in text.splitlines()]
@@ -143,10 +145,10 @@ def test_a_watch_shows_how_a_group_stands(full: Api, monkeypatch: pytest.MonkeyP
 @pytest.mark.parametrize(
     "accept", ["*/*", "application/json", "application/json;as=Table", f"text/html,{TABLE}"]
 )
-def test_who_asks_for_no_table_first_gets_objects(full: Api, accept: str) -> None:
+def test_accept_header_not_preferring_a_table_gets_plain_objects(full: Api, accept: str) -> None:
     assert full.get(f"{PODS}/p", Accept=accept)["kind"] == "Pod"
     assert full.get(PODS, Accept=accept)["kind"] == "PodList"
 
 
-def test_a_refusal_is_no_table(full: Api) -> None:
+def test_table_request_for_a_missing_object_returns_a_404_status(full: Api) -> None:
     assert full.refused("GET", f"{PODS}/absent", headers={"Accept": ACCEPT})[0] == 404

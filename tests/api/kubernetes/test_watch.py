@@ -25,8 +25,8 @@ from ganger.store.log import EventLog
 from ganger.testing.strategies import memory_clusters
 from ganger.worker.clocks import SystemClock, VirtualClock
 from ganger.worker.cluster import Cluster
-from support.objects.books import MemoryCluster
 from support.objects.build import group, node, pod
+from support.objects.memory_clusters import MemoryCluster
 from support.running.api_world import CORE, GROUPS, NODES, PODS, Api
 
 SINCE_1 = "watch=true&resourceVersion=1"
@@ -40,15 +40,15 @@ def hasty(api: Api, monkeypatch: pytest.MonkeyPatch) -> Api:
     return api
 
 
-def _lines(api: Api, path: str) -> list[dict[str, Any]]:
+def _watch_events(api: Api, path: str) -> list[dict[str, Any]]:
     reply = api.client.get(path)
     assert (reply.status_code, reply.headers["content-type"]) == (200, "application/json"), reply.text
     return [json.loads(line) for line in reply.text.splitlines()]
 
 
-def _told(api: Api, path: str) -> list[tuple[str, str, int]]:
-    """What a watch says: type, name and version of each line."""
-    return [_brief(line) for line in _lines(api, path)]
+def _watch_summary(api: Api, path: str) -> list[tuple[str, str, int]]:
+    """Return the type, name and version of each event of a watch."""
+    return [_brief(line) for line in _watch_events(api, path)]
 
 
 def _brief(line: dict[str, Any]) -> tuple[str, str, int]:
@@ -123,14 +123,16 @@ def _types(api: Api) -> list[str]:
         ),
     ],
 )
-def test_what_a_watch_tells(history: Api, path: str, expected: str) -> None:
-    told = _told(history, path)
+def test_watch_streams_events_in_order_by_selector_and_start_version(
+    history: Api, path: str, expected: str
+) -> None:
+    told = _watch_summary(history, path)
     assert ", ".join(f"{kind[0]} {name}" for kind, name, _ in told) == expected
     assert all(before[2] <= after[2] for before, after in pairwise(told))
 
 
-def test_an_object_is_told_as_it_was(history: Api) -> None:
-    told = _lines(history, f"{CORE}/pods?watch=true&resourceVersion=1")
+def test_watch_event_has_the_object_as_of_its_resource_version(history: Api) -> None:
+    told = _watch_events(history, f"{CORE}/pods?watch=true&resourceVersion=1")
     assert {line["type"] for line in told} == {"ADDED", "MODIFIED", "DELETED"}
     for line in told:
         metadata = line["object"]["metadata"]
@@ -142,8 +144,8 @@ def test_an_object_is_told_as_it_was(history: Api) -> None:
             assert line["object"] == before | {"metadata": before["metadata"] | metadata}
 
 
-def test_an_object_that_is_no_longer_selected_has_the_version_of_that(history: Api) -> None:
-    *_, last = _lines(history, f"{PODS}?{SINCE_1}&labelSelector=app")
+def test_object_leaving_the_selector_has_old_labels_and_new_version(history: Api) -> None:
+    *_, last = _watch_events(history, f"{PODS}?{SINCE_1}&labelSelector=app")
     position = _types(history).index("PodDeleted")
     assert (last["object"]["metadata"]["labels"], int(last["object"]["metadata"]["resourceVersion"])) == (
         {"app": "x"},
@@ -151,18 +153,20 @@ def test_an_object_that_is_no_longer_selected_has_the_version_of_that(history: A
     )
 
 
-def test_each_version_in_its_own_form(history: Api) -> None:
+def test_watch_returns_objects_in_the_requested_api_version(history: Api) -> None:
     head = int(history.get(GROUPS)["metadata"]["resourceVersion"])
     for version in ("v1beta1", "v1alpha3"):
         path = GROUPS.replace("v1beta1", version)
-        (line,) = _lines(history, f"{path}?watch=true&resourceVersion={head - 1}")
+        (line,) = _watch_events(history, f"{path}?watch=true&resourceVersion={head - 1}")
         assert (line["type"], line["object"]) == ("ADDED", history.get(f"{path}/g"))
 
 
-def test_a_bookmark_has_the_position(history: Api, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_bookmark_has_the_log_position_and_is_sent_only_on_request(
+    history: Api, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("ganger.api.kubernetes.watch_stream.BOOKMARK_S", 0.0)
     head = int(history.get(PODS)["metadata"]["resourceVersion"])
-    (line,) = _lines(history, f"{NODES}?watch=true&resourceVersion=1&allowWatchBookmarks=true")
+    (line,) = _watch_events(history, f"{NODES}?watch=true&resourceVersion=1&allowWatchBookmarks=true")
     assert line == {
         "type": "BOOKMARK",
         "object": {
@@ -171,20 +175,20 @@ def test_a_bookmark_has_the_position(history: Api, monkeypatch: pytest.MonkeyPat
             "metadata": {"resourceVersion": str(head), "creationTimestamp": None},
         },
     }
-    assert _lines(history, f"{NODES}?watch=true&resourceVersion=1") == []
+    assert _watch_events(history, f"{NODES}?watch=true&resourceVersion=1") == []
 
 
-def test_the_end_of_what_there_was_is_marked(history: Api) -> None:
+def test_initial_events_end_with_an_annotated_bookmark(history: Api) -> None:
     path = f"{NODES}?watch=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan"
-    added, marked = _lines(history, f"{path}&allowWatchBookmarks=true")
+    added, marked = _watch_events(history, f"{path}&allowWatchBookmarks=true")
     assert added["object"] == history.get(f"{NODES}/n")
     assert marked["object"]["metadata"]["annotations"] == {"k8s.io/initial-events-end": "true"}
-    assert [line["type"] for line in _lines(history, path)] == ["ADDED"]
+    assert [line["type"] for line in _watch_events(history, path)] == ["ADDED"]
 
 
-def test_the_future_is_an_error_in_the_stream(hasty: Api) -> None:
+def test_watch_from_a_future_version_streams_a_410_error(hasty: Api) -> None:
     hasty.post(NODES, node("n"))
-    (line,) = _lines(hasty, f"{NODES}?watch=true&resourceVersion=9")
+    (line,) = _watch_events(hasty, f"{NODES}?watch=true&resourceVersion=9")
     assert line["type"] == "ERROR"
     assert {name: line["object"][name] for name in ("kind", "code", "reason", "message")} == {
         "kind": "Status",
@@ -194,10 +198,12 @@ def test_the_future_is_an_error_in_the_stream(hasty: Api) -> None:
     }
 
 
-def test_what_was_compacted_is_an_error_in_the_stream(hasty: Api, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_watch_from_a_compacted_version_streams_a_410_error(
+    hasty: Api, monkeypatch: pytest.MonkeyPatch
+) -> None:
     hasty.post(NODES, node("n"), node("m"), node("o"))
     monkeypatch.setattr(EventLog, "begins_after", lambda self: 2)
-    (line,) = _lines(hasty, f"{NODES}?watch=true&resourceVersion=1")
+    (line,) = _watch_events(hasty, f"{NODES}?watch=true&resourceVersion=1")
     assert (line["type"], line["object"]["code"]) == ("ERROR", 410)
     assert line["object"]["message"] == "too old resource version: 1 (2)"
 
@@ -253,13 +259,13 @@ NOT_EXACT = 'resourceVersionMatch: Unsupported value: "Exact": supported values:
         ),
     ],
 )
-def test_what_cannot_be_watched(hasty: Api, query: str, expected: tuple[int, str]) -> None:
+def test_watch_rejects_invalid_query_options(hasty: Api, query: str, expected: tuple[int, str]) -> None:
     hasty.post(NODES, node("n"))
     code, _, message = hasty.refused("GET", f"{NODES}?watch=true&{query}")
     assert (code, message) == expected
 
 
-def test_a_cluster_that_is_not_there_cannot_be_watched(hasty: Api) -> None:
+def test_watch_of_an_unknown_cluster_returns_404(hasty: Api) -> None:
     assert hasty.refused("GET", f"/clusters/absent{NODES}?watch=true")[0] == 404
 
 
@@ -296,7 +302,7 @@ def live(store: Store) -> Live:
     return Live(store)
 
 
-def test_all_who_watch_hear_of_what_comes(live: Live) -> None:
+def test_all_watchers_receive_new_objects_and_end_at_shutdown(live: Live) -> None:
     async def run() -> None:
         await live.add("a", "b")
         first, second = live.watch(0), live.watch(1)
@@ -315,7 +321,7 @@ def test_all_who_watch_hear_of_what_comes(live: Live) -> None:
     live.clusters.close()
 
 
-def test_who_comes_while_the_last_one_leaves_misses_nothing(
+def test_watcher_joining_while_the_last_one_leaves_misses_no_event(
     live: Live, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     held, go_on = threading.Event(), threading.Event()
@@ -349,7 +355,7 @@ def test_who_comes_while_the_last_one_leaves_misses_nothing(
 def test_a_watch_loses_nothing_while_the_store_cannot_be_read(
     live: Live, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Each reading fails twice, when it has gone on in the log but has not told of it."""
+    """Each read fails twice, after it has advanced in the log but before it has returned the changes."""
     monkeypatch.setattr("ganger.api.kubernetes.watch_stream.RETRY_S", 0.0)
     read, outages = ChangeReader.read, [StoreUnavailable("lost"), StoreLocked("held")]
 
@@ -387,7 +393,7 @@ def narrow(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.usefixtures("narrow")
-def test_who_is_slow_misses_nothing_and_holds_up_nobody(live: Live) -> None:
+def test_slow_watcher_misses_no_event_and_blocks_no_other_watcher(live: Live) -> None:
     async def run() -> None:
         await live.add("a")
         slow, quick = live.watch(0), live.watch(0)
@@ -405,7 +411,7 @@ def test_who_is_slow_misses_nothing_and_holds_up_nobody(live: Live) -> None:
 
 
 @pytest.mark.usefixtures("narrow")
-def test_who_is_too_far_behind_is_told_to_list_again(live: Live, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_watcher_too_far_behind_gets_a_410_error(live: Live, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("ganger.api.kubernetes.watch_stream.MAX_LAGGING_CLIENTS", 0)
 
     async def run() -> None:
@@ -422,7 +428,7 @@ def test_who_is_too_far_behind_is_told_to_list_again(live: Live, monkeypatch: py
     live.clusters.close()
 
 
-def _kept_in(store: Store, log: EventLog, book: MemoryCluster) -> Cluster:
+def _stored_cluster(store: Store, log: EventLog, book: MemoryCluster) -> Cluster:
     """The history of `book` as a cluster of `store`."""
     firsts = [*book.batches, len(book.events) + 1]
     for first, after in pairwise(firsts):
@@ -433,7 +439,7 @@ def _kept_in(store: Store, log: EventLog, book: MemoryCluster) -> Cluster:
     return Cluster.open(store, log.stream, clock=VirtualClock(book.now))
 
 
-async def _all(lines: AsyncIterator[bytes]) -> list[dict[str, Any]]:
+async def _read_all(lines: AsyncIterator[bytes]) -> list[dict[str, Any]]:
     return [json.loads(line) async for chunk in lines for line in chunk.splitlines()]
 
 
@@ -446,9 +452,8 @@ def _key(shown: dict[str, Any]) -> str:
     return f"{metadata['namespace']}/{metadata['name']}" if "namespace" in metadata else metadata["name"]
 
 
-def _by_events(state: State, shown: dict[str, Any]) -> dict[str, Any]:
-    """An object without what changes by itself: what a budget counts, and what Pods of an incomplete tree
-    say after some time."""
+def _without_derived(state: State, shown: dict[str, Any]) -> dict[str, Any]:
+    """Drop what changes without an event: a budget's status, the conditions of an incomplete tree's Pods."""
     status = shown.get("status", {})
     if shown["kind"] == "PodDisruptionBudget":
         return {**shown, "status": None}
@@ -473,12 +478,12 @@ SELECTIONS = [
 @pytest.mark.sampled(every=2)
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(book=memory_clusters(min_size=5), data=st.data())
-def test_a_list_and_then_a_watch_end_where_a_later_list_does(
+def test_list_followed_by_watch_yields_same_objects_as_a_later_list(
     new_log: Callable[[], EventLog], monkeypatch: pytest.MonkeyPatch, book: MemoryCluster, data: st.DataObject
 ) -> None:
     monkeypatch.setattr("ganger.api.kubernetes.watch_stream.BOOKMARK_S", 0.0)
     log = new_log()
-    cluster = _kept_in(log.store, log, book)
+    cluster = _stored_cluster(log.store, log, book)
     broadcast = Broadcast(cluster, Tail(log.store, log.stream))
     begin, end = data.draw(st.integers(0, len(book.events))), len(book.events)
     before, now = cluster.state_at(begin), cluster.state_at(end)
@@ -487,15 +492,15 @@ def test_a_list_and_then_a_watch_end_where_a_later_list_does(
         asked = Watch(resource=resource, selection=selection, bookmarks=True, timeout_s=0.0)
         seen, position = _objects(cluster, selection, before), begin
         while position < end:
-            for line in asyncio.run(_all(watch_event_lines(broadcast, asked, position))):
-                position = _take(seen, line)
-        assert {key: _by_events(now, each) for key, each in seen.items()} == {
-            key: _by_events(now, each) for key, each in _objects(cluster, selection, now).items()
+            for line in asyncio.run(_read_all(watch_event_lines(broadcast, asked, position))):
+                position = _apply_event(seen, line)
+        assert {key: _without_derived(now, each) for key, each in seen.items()} == {
+            key: _without_derived(now, each) for key, each in _objects(cluster, selection, now).items()
         }
 
 
-def _take(seen: dict[str, Any], line: dict[str, Any]) -> int:
-    """What a client does with a line; the position of which it then knows."""
+def _apply_event(seen: dict[str, Any], line: dict[str, Any]) -> int:
+    """Apply a watch event to `seen` as a client would, and return its position."""
     shown = line["object"]
     match line["type"]:
         case "ADDED":

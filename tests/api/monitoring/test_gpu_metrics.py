@@ -17,7 +17,7 @@ from ganger.report.report import build_report
 from ganger.store.errors import StoreUnavailable
 from ganger.worker.cycle_worker import Worker
 from support.objects.build import group, node, pod
-from support.stores.going_back import backed_up
+from support.stores.restoring import backed_up
 
 AT_FIRST = {"allocatable": 8, "allocated a": 6, "waiting a": 0, "allocated b": 0, "waiting b": 8}
 LATER = {"allocatable": 8, "allocated b": 8, "waiting b": 0}
@@ -31,17 +31,17 @@ def busy(api):
     api.settle()
     members = [pod(f"gang-{number}", gpu=4, group="gang", namespace="b") for number in range(2)]
     api.served.cluster.apply([group("gang", 2, namespace="b"), *members])
-    _pass(api, 3600)
+    _advance(api, 3600)
     return api
 
 
-def _pass(api, seconds):
+def _advance(api, seconds):
     Worker(api.served.cluster).advance(api.clock, api.clock.now() + seconds * SECOND)
 
 
 def _let_the_gang_start(api):
     api.served.cluster.delete([(POD, "a/first")], grace=0)
-    _pass(api, 60)
+    _advance(api, 60)
 
 
 def _scrape(client):
@@ -56,14 +56,14 @@ def _scrape(client):
     return gpus, waits
 
 
-def test_they_agree_with_the_report(busy):
+def test_gpu_and_wait_metrics_agree_with_the_usage_report(busy):
     assert _scrape(busy.client)[0] == AT_FIRST
     _let_the_gang_start(busy)
     gpus, waits = _scrape(busy.client)
     assert gpus == LATER
     assert [waits[limit] for limit in ("1.0", "1800.0", "3600.0", "604800.0", "+Inf")] == [1, 1, 2, 2, 2]
     since = busy.clock.now()
-    _pass(busy, 3600)
+    _advance(busy, 3600)
     busy.served.cluster.apply([node("last")])  # the log now reaches to the end of that hour
     assert _scrape(busy.client) == (gpus, waits)
     projection = build_projection(busy.served.cluster)
@@ -76,13 +76,13 @@ def test_they_agree_with_the_report(busy):
     )
 
 
-def test_namespaces_that_are_not_named_are_one_sum(busy):
+def test_metrics_port_sums_gpus_over_all_namespaces_by_default(busy):
     port = TestClient(metrics_app("default", RecorderProgress(), jobs=busy.clusters.metrics.jobs))
     assert _scrape(port)[0] == {"allocatable": 8, "allocated": 6, "waiting": 8}
 
 
 @pytest.mark.parametrize("cause", ["pruned", "too many events"])
-def test_after_events_that_are_not_read_the_gpus_are_right_and_waits_count_on(busy, monkeypatch, cause):
+def test_after_skipped_events_gpu_gauges_are_right_and_waits_still_count(busy, monkeypatch, cause):
     _, waits = _scrape(busy.client)
     cluster = busy.served.cluster
     _let_the_gang_start(busy)
@@ -98,7 +98,7 @@ def test_after_events_that_are_not_read_the_gpus_are_right_and_waits_count_on(bu
     assert _scrape(busy.client)[1]["count"] == waits["count"] + 1
 
 
-def test_a_job_that_starts_again_after_the_store_went_back_is_counted_once(busy, sqlite_path):
+def test_job_starting_again_after_a_backup_restore_is_counted_once(busy, sqlite_path):
     with backed_up(str(sqlite_path)) as restore:
         _let_the_gang_start(busy)
         _, waits = _scrape(busy.client)
@@ -108,7 +108,7 @@ def test_a_job_that_starts_again_after_the_store_went_back_is_counted_once(busy,
     assert _scrape(busy.client) == (LATER, waits)
 
 
-def test_while_the_log_cannot_be_read_there_are_no_gpus_and_no_wait_is_lost(busy, monkeypatch):
+def test_unreadable_log_omits_gpu_gauges_but_loses_no_wait_sample(busy, monkeypatch):
     _, waits = _scrape(busy.client)
     _let_the_gang_start(busy)
     monkeypatch.setattr(busy.served.cluster.log, "read", Mock(side_effect=StoreUnavailable("it is away")))

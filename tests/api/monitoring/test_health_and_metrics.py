@@ -10,14 +10,14 @@ from support.running.api_world import CORE, GROUPS, NODES, PODS, Api
 
 
 @pytest.mark.parametrize("path", ["/livez", "/readyz", "/healthz"])
-def test_all_is_well(api: Api, path: str) -> None:
+def test_health_endpoints_return_ok_for_get_and_head(api: Api, path: str) -> None:
     reply = api.client.get(path)
     assert (reply.status_code, reply.text) == (200, "ok")
     probe = api.client.head(path)
     assert (probe.status_code, probe.headers["content-length"]) == (200, "2")
 
 
-def test_a_store_that_cannot_be_used_is_told(api: Api) -> None:
+def test_unavailable_store_fails_readyz_but_not_livez(api: Api) -> None:
     health = api.clusters.health
     api.clusters.health = SimpleNamespace(failure=StoreUnavailable("the store x cannot be reached"))
     reply = api.client.get("/readyz")
@@ -29,7 +29,7 @@ def test_a_store_that_cannot_be_used_is_told(api: Api) -> None:
     assert api.client.get("/livez").status_code == 200
 
 
-def test_workers_that_pause_or_have_ended_are_told(api: Api) -> None:
+def test_ended_scheduler_fails_livez_and_paused_one_only_readyz(api: Api) -> None:
     paused, ended = {"a": StoreFull("the disk is full")}, {"b": CorruptLog("wrong hash", position=7)}
     api.clusters.workers = SimpleNamespace(paused=paused, ended=ended, stop=lambda: None)
     reply = api.client.get("/livez")
@@ -44,7 +44,7 @@ def test_workers_that_pause_or_have_ended_are_told(api: Api) -> None:
     assert api.client.get("/livez").status_code == 200
 
 
-def test_a_store_that_cannot_be_followed_is_told(api: Api) -> None:
+def test_failed_change_feed_of_the_store_fails_readyz(api: Api) -> None:
     api.clusters.store.change_feed.failure = StoreUnavailable("the store x cannot be reached")
     reply = api.client.get("/readyz")
     assert (reply.status_code, reply.text) == (
@@ -68,7 +68,7 @@ def _samples(api: Api) -> dict[str, float]:
     return found
 
 
-def test_attempts_are_counted_and_what_waits_is_measured(api: Api) -> None:
+def test_metrics_count_scheduling_attempts_and_pending_pods_by_queue(api: Api) -> None:
     api.post(NODES, node("n", cpu="2"))
     api.post(GROUPS, group("g", min_count=2), group("fits", min_count=1))
     api.post(
@@ -105,7 +105,7 @@ def test_attempts_are_counted_and_what_waits_is_measured(api: Api) -> None:
     }
 
 
-def test_a_pod_that_waits_for_victims_is_unschedulable_and_a_group_says_so(api: Api) -> None:
+def test_preemptor_pod_counts_as_unschedulable_and_group_as_waiting(api: Api) -> None:
     """As in kube-scheduler 1.37, which has a result of its own for groups alone."""
     api.post("/apis/scheduling.k8s.io/v1/priorityclasses", {"metadata": {"name": "high"}, "value": 9})
     api.post(NODES, node("a", cpu="1", labels={"for": "pod"}), node("b", cpu="1", labels={"for": "group"}))
@@ -125,8 +125,8 @@ def test_a_pod_that_waits_for_victims_is_unschedulable_and_a_group_says_so(api: 
     }
 
 
-def test_metrics_are_at_hand_while_a_cluster_is_busy(api: Api) -> None:
-    """They are those of the last time then; the first time there are none."""
+def test_metrics_are_served_from_cache_while_the_cluster_is_locked(api: Api) -> None:
+    """The first scrape finds no cache, and gets 503."""
     api.clusters.metrics.patience_s = 0
     with api.served.cluster.lock:
         assert api.refused("GET", "/metrics")[:2] == (503, "ServiceUnavailable")
@@ -141,7 +141,7 @@ def test_metrics_are_at_hand_while_a_cluster_is_busy(api: Api) -> None:
     assert 'ganger_log_position{cluster="default"} 1.0' in api.client.get("/metrics").text
 
 
-def test_metrics_are_told_while_the_store_is_away(api: Api, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_metrics_are_served_while_the_store_is_unavailable(api: Api, monkeypatch: pytest.MonkeyPatch) -> None:
     def gone(*_: object) -> None:
         raise StoreUnavailable("the store x cannot be reached")
 

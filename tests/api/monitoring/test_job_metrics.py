@@ -58,7 +58,7 @@ def _values(reply, name):
     }
 
 
-def test_jobs_gpus_and_waits_are_told_by_namespace_and_cause(recorded):
+def test_unstarted_job_metrics_are_labelled_by_namespace_and_cause(recorded):
     first = recorded.client.get("/metrics")
     labels = [(place, *CAUSE) for place in ("own", "zzone", "zztwo")]
     assert _values(first, "jobs") == dict.fromkeys(labels, 1)
@@ -71,7 +71,7 @@ def test_jobs_gpus_and_waits_are_told_by_namespace_and_cause(recorded):
     assert next(waits) - next(waits) == 30
 
 
-def test_a_reader_gets_the_namespaces_that_it_does_not_see_as_one_sum(recorded):
+def test_namespaces_forbidden_to_the_scraper_are_summed_without_names(recorded):
     class Reader:
         """It may get `/metrics`, and list the Pods of `own`."""
 
@@ -98,13 +98,13 @@ def test_a_reader_gets_the_namespaces_that_it_does_not_see_as_one_sum(recorded):
 @pytest.mark.parametrize(
     ("is_named", "places"), [(False, {"": 3}), (True, {"own": 1, "zzone": 1, "zztwo": 1})]
 )
-def test_the_port_without_a_token_names_namespaces_only_on_request(recorded, is_named, places):
+def test_unauthenticated_metrics_port_names_namespaces_only_if_enabled(recorded, is_named, places):
     jobs = recorded.clusters.metrics.jobs
     client = TestClient(metrics_app("default", RecorderProgress(), jobs=jobs, names_namespaces=is_named))
     assert _values(client.get("/metrics"), "jobs") == {(place, *CAUSE): n for place, n in places.items()}
 
 
-def test_without_the_store_the_figures_stay_and_show_their_age(recorded, monkeypatch, caplog):
+def test_store_outage_leaves_job_metrics_and_their_timestamp_unchanged(recorded, monkeypatch, caplog):
     def gone(*_):
         raise StoreUnavailable("the store x cannot be reached")
 
@@ -131,7 +131,7 @@ def test_a_scrape_does_not_wait_for_a_slow_check_or_start_another_too_soon(recor
     assert checks == [True]
 
 
-def test_a_scrape_during_a_check_counts_the_jobs_that_it_leaves_out(recorded, monkeypatch):
+def test_scrape_during_a_check_reports_the_number_of_unchecked_jobs(recorded, monkeypatch):
     checked, is_at_third, go, check = [], Event(), Event(), ManyJobs.run_checks
 
     def slow_at_third(many, case):
@@ -156,7 +156,7 @@ def test_a_scrape_during_a_check_counts_the_jobs_that_it_leaves_out(recorded, mo
 
 
 @pytest.mark.parametrize(("others_s", "sleeps"), [(0.0, 0), (0.001, 5)])
-def test_a_check_sleeps_only_while_other_threads_work(others_s, sleeps, monkeypatch):
+def test_low_priority_check_sleeps_only_while_other_threads_use_cpu(others_s, sleeps, monkeypatch):
     clock = SimpleNamespace(now=0.0, others=0.0, slept=[])
     times = SimpleNamespace(
         monotonic=lambda: clock.now,
@@ -172,12 +172,12 @@ def test_a_check_sleeps_only_while_other_threads_work(others_s, sleeps, monkeypa
     assert len(clock.slept) == sleeps
 
 
-def test_a_simulated_cluster_has_no_such_metrics(api):
+def test_simulated_cluster_exports_no_unstarted_job_metrics(api):
     api.post(PODS, pod("a"))
     assert "ganger_unstarted" not in api.client.get("/metrics").text
 
 
-def test_the_page_lists_the_jobs_by_cause_and_leads_to_each(recorded):
+def test_why_page_lists_unstarted_jobs_by_cause_with_links(recorded):
     every = Page(recorded.client.get("/ui/why?namespace=").text).text
     assert "3 jobs have not started" in every
     assert "creation.serviceAccountMissing 3 jobs" in every
@@ -192,7 +192,7 @@ def test_the_page_lists_the_jobs_by_cause_and_leads_to_each(recorded):
 
 
 @pytest.mark.parametrize("path", ["/ui", "/ui/why"])
-def test_a_tenant_gets_the_page_of_its_own_jobs_alone(recorded, tmp_path, path):
+def test_why_page_shows_a_tenant_only_jobs_of_its_own_namespaces(recorded, tmp_path, path):
     require_tokens(recorded, tmp_path, ada={"namespaces": ["own"]})
     page = recorded.client.get(path, headers=bearer("ada")).raise_for_status().text
     assert "zz" not in page

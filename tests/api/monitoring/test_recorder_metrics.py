@@ -71,7 +71,7 @@ def _values(age_s: float = 0) -> dict[str, float]:
     }
 
 
-def test_each_figure_is_a_metric() -> None:
+def test_each_recorder_counter_and_gauge_is_exported_as_a_metric() -> None:
     assert _values() == {
         "watched prod pods": 1,
         "objects prod pods": 2,
@@ -88,7 +88,7 @@ def test_each_figure_is_a_metric() -> None:
     }
 
 
-def test_a_recorder_that_hangs_falls_behind() -> None:
+def test_behind_seconds_metric_grows_while_the_recorder_hangs() -> None:
     assert _values(age_s=100)["behind_seconds prod pods"] == 103
 
 
@@ -105,7 +105,9 @@ def test_a_recorder_that_hangs_falls_behind() -> None:
         pytest.param(PODS, 601, 500, (503, "[-]pods are 604s behind"), id="hangs"),
     ],
 )
-def test_probes(pods: KindStats | None, age_s: float, live: int, ready: tuple[int, str]) -> None:
+def test_readyz_fails_if_recorder_lags_and_livez_only_if_it_hangs(
+    pods: KindStats | None, age_s: float, live: int, ready: tuple[int, str]
+) -> None:
     client = _client(pods, age_s)
     reply = client.get("/readyz")
     assert (reply.status_code, reply.text) == ready
@@ -113,8 +115,8 @@ def test_probes(pods: KindStats | None, age_s: float, live: int, ready: tuple[in
 
 
 @cache
-def _about_jobs() -> list[Sample]:
-    """What `ganger schedule` adds about jobs and gangs, in a cluster where one job is stuck."""
+def _job_samples() -> list[Sample]:
+    """Return the samples about jobs and gangs of `ganger schedule`, where one job is stuck."""
     with case_of(report("taint"), "Job/any/tune") as case:
         jobs = JobMetrics([case.cluster])
         jobs.patience_s = 60
@@ -125,8 +127,8 @@ def _about_jobs() -> list[Sample]:
 
 
 @cache
-def _of_a_scheduler() -> list[Sample]:
-    """All that it exports for a cluster in which it decides."""
+def _scheduler_samples() -> list[Sample]:
+    """Return all samples that `ganger schedule` exports for a cluster in which it decides."""
     with TemporaryDirectory() as folder, closing(open_new_store(Path(folder, "log.db"))) as store:
         figures = SchedulerMetrics(Cluster.open(store, "prod", clock=VirtualClock(0)))
         text = TestClient(metrics_app("prod", RecorderProgress(), scheduler=figures)).get("/metrics").text
@@ -135,7 +137,7 @@ def _of_a_scheduler() -> list[Sample]:
 
 def _not_exported(query: str, text: str) -> set[str]:
     """The metrics, labels and values of labels that `query` and `text` use, and a scheduler lacks."""
-    samples = _samples() + _about_jobs() + _of_a_scheduler()
+    samples = _samples() + _job_samples() + _scheduler_samples()
     query = query.replace(OF_THE_LEADER, "")
     bare = re.sub(r'"[^"]*"|\[.*?\]', "", query)
     words = set(re.findall(r"\b[a-z_]\w*\b(?! ?\()", bare)) - {"and", "or", "unless", "offset"}
@@ -155,7 +157,7 @@ def _not_exported(query: str, text: str) -> set[str]:
 
 
 @pytest.mark.parametrize("name", QUERIES)
-def test_a_query_uses_only_what_is_exported(name: str) -> None:
+def test_dashboard_and_alert_queries_use_only_exported_metrics(name: str) -> None:
     query, text = QUERIES[name]
     if "process_" in query and sys.platform != "linux":
         pytest.skip("the metrics of a process come from /proc")
@@ -173,27 +175,27 @@ def test_a_query_uses_only_what_is_exported(name: str) -> None:
         ("sum by (cluster) (ganger_recorder_objects)", "{{ $labels.resource }}", "resource"),
     ],
 )
-def test_what_is_not_exported_is_seen(query: str, text: str, missing: str) -> None:
+def test_query_checker_detects_unknown_metrics_labels_and_values(query: str, text: str, missing: str) -> None:
     assert _not_exported(query, text) == {missing}
 
 
 @pytest.mark.parametrize("path", ["docs/operate.md", "examples/monitoring/dashboard.json"])
-def test_every_metric_is_in(path: str) -> None:
+def test_docs_and_dashboard_name_exactly_the_recorder_metrics(path: str) -> None:
     named = set(re.findall(r"ganger_recorder_\w+", (REPO / path).read_text()))
     assert named == {each.name for each in _samples() if each.name.startswith("ganger_")}
 
 
 def test_the_docs_have_every_metric_about_jobs() -> None:
     named = set(re.findall(r"ganger_\w+", (REPO / "docs/operate.md").read_text()))
-    assert {each.name for each in _about_jobs()} <= named
+    assert {each.name for each in _job_samples()} <= named
 
 
-def test_the_queries_name_only_outlooks_that_exist() -> None:
+def test_outlook_label_values_in_queries_match_the_outlook_enum() -> None:
     patterns = re.findall(r'outlook[!=]~?"(.*?)"', " ".join(query for query, _ in QUERIES.values()))
     assert {each for pattern in patterns for each in pattern.split("|")} == set(Outlook)
 
 
-def test_the_alerts_fire_in_prometheus() -> None:
+def test_alert_rules_pass_their_promtool_test_cases() -> None:
     if (promtool := shutil.which("promtool")) is None:
         pytest.skip("promtool is not installed")
     cases = Path(__file__).with_name("alert_cases.yaml")
@@ -206,7 +208,7 @@ def test_the_docs_say_what_to_do_about_every_alert() -> None:
     assert rows == [rule["alert"] for rule in ALERTS]
 
 
-def test_the_line_a_minute_counts_the_time_in_which_the_loop_hangs() -> None:
+def test_progress_log_line_adds_a_hang_of_the_loop_to_the_lag() -> None:
     figures = RecorderProgress().figures()
     figures.kinds["pods"] = PODS
     assert figures.format_status_line(figures, 60, figures.counted_at + 40).endswith("43.0s behind")

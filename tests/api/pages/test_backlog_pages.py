@@ -32,7 +32,7 @@ TRAIN = "/ui/namespaces/n04/jobs/train"
 COPIES = 6
 
 
-def _objects() -> list[dict]:
+def _backlog_objects() -> list[dict]:
     """`old` has the whole quota of 16 GPUs. `train` and its copies, a minute apart, each wait for 8."""
     found = json.loads(gzip.decompress((SAVED / "quota/named/lent-no-reclaim/after.json.gz").read_bytes()))[
         "items"
@@ -55,7 +55,7 @@ def _objects() -> list[dict]:
     return found
 
 
-def _read(api: Api, folder: Path, objects: list[dict], *, listed: bool = False) -> Api:
+def _load_cluster(api: Api, folder: Path, objects: list[dict], *, listed: bool = False) -> Api:
     file, changes = folder / "cluster.json", added(*objects)
     file.write_text(json.dumps(as_listed(changes)) if listed else "\n".join(map(json.dumps, changes)))
     with open_file_source(file, file.name, ReadTally()) as source:
@@ -66,12 +66,12 @@ def _read(api: Api, folder: Path, objects: list[dict], *, listed: bool = False) 
 
 @pytest.fixture(params=["record", "dump"])
 def either(api: Api, tmp_path: Path, request: pytest.FixtureRequest) -> Api:
-    return _read(api, tmp_path, _objects(), listed=request.param == "dump")
+    return _load_cluster(api, tmp_path, _backlog_objects(), listed=request.param == "dump")
 
 
 @pytest.fixture
 def backlog(api: Api, tmp_path: Path) -> Api:
-    return _read(api, tmp_path, _objects())
+    return _load_cluster(api, tmp_path, _backlog_objects())
 
 
 def _page(api: Api, path: str, user: str = "") -> Page:
@@ -106,7 +106,7 @@ def test_the_links_of_a_pager_reach_each_item_once(total: int, step: int, after:
     assert all(0 <= target < total and target != pages.after for _, target in pages.moves)
 
 
-def test_the_chart_has_the_jobs_that_wait_in_a_queue(either: Api) -> None:
+def test_chart_counts_jobs_and_gpus_not_yet_admitted_by_kueue(either: Api) -> None:
     gpus = 8 * (COPIES + 1)
     cards, jobs = _html(either, "/ui"), _html(either, "/ui?resource=jobs")
     assert f"16 of 32 GPU cards in use, {gpus} waiting ({gpus} not yet admitted)" in cards
@@ -114,11 +114,13 @@ def test_the_chart_has_the_jobs_that_wait_in_a_queue(either: Api) -> None:
     assert f"1 job started, {COPIES + 1} waiting ({COPIES + 1} not yet admitted)" in jobs
 
 
-def test_a_chart_of_pods_says_that_it_lacks_the_queue(backlog: Api) -> None:
+def test_cpu_chart_warns_that_queued_jobs_mostly_have_no_pods(backlog: Api) -> None:
     assert "A job that waits in a queue mostly has none" in _page(backlog, "/ui?resource=cpu").text
 
 
-def test_paging_checks_the_jobs_once(backlog: Api, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_paging_and_sorting_the_job_list_reuse_one_cached_check(
+    backlog: Api, monkeypatch: pytest.MonkeyPatch
+) -> None:
     checks, check = [], job_list.visible_unstarted_jobs
     monkeypatch.setattr(job_list, "JOBS_PER_PAGE", 3)
     monkeypatch.setattr(job_list, "visible_unstarted_jobs", lambda *given: checks.append(1) or check(*given))
@@ -134,18 +136,18 @@ def test_paging_checks_the_jobs_once(backlog: Api, monkeypatch: pytest.MonkeyPat
     assert len(checks) == 3
 
 
-def test_a_change_is_on_the_next_page_of_jobs(api: Api) -> None:
+def test_cached_job_list_is_refreshed_after_a_new_pod(api: Api) -> None:
     for count in (1, 2):
         api.served.cluster.apply([pod(f"p{count}", cpu="1")])
         assert f" {count} job" in _page(api, "/ui?after=0").text
 
 
-def test_running_jobs_are_one_click_away(backlog: Api) -> None:
+def test_running_link_on_home_page_lists_only_running_jobs(backlog: Api) -> None:
     text = _html(backlog, _link(_html(backlog, "/ui"), "running <span[^/]*/span>"))
     assert re.findall(r'<td data-of="job"><a [^>]*>([^<]+)', text) == ["old"]
 
 
-def test_a_page_out_of_time_says_what_it_left_out(either: Api) -> None:
+def test_timed_out_page_names_omitted_parts_and_links_to_full_check(either: Api) -> None:
     either.served.pages.patience_s = 0
     text = _html(either, "/ui")
     for said in (
@@ -163,7 +165,7 @@ def test_a_page_out_of_time_says_what_it_left_out(either: Api) -> None:
     assert "in time" not in whole.replace("point in time", "")
 
 
-def test_the_totals_of_some_jobs_do_not_claim_to_be_whole(
+def test_totals_of_partly_checked_jobs_are_shown_as_lower_bounds(
     backlog: Api, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     allows = CheckTimeLimit.allows_another
@@ -175,7 +177,7 @@ def test_the_totals_of_some_jobs_do_not_claim_to_be_whole(
     assert "16+ GPUs requested and waiting" in text
 
 
-def test_the_lists_of_an_object_come_in_pages(api: Api) -> None:
+def test_pod_lists_on_node_and_pending_pod_pages_are_paginated(api: Api) -> None:
     names = [f"p{number:02}" for number in range(MEMBERS_PER_PAGE + 1)]
     api.served.cluster.apply(
         [node("n", cpu=str(len(names))), *(pod(name, cpu="1", node="n") for name in names)]
@@ -187,9 +189,9 @@ def test_the_lists_of_an_object_come_in_pages(api: Api) -> None:
     assert sorted(holders) == names
 
 
-def test_a_stopped_projection_goes_on_to_the_same_rows(backlog: Api, tmp_path: Path) -> None:
+def test_interrupted_report_projection_resumes_to_the_same_result(backlog: Api, tmp_path: Path) -> None:
     cluster, tries = backlog.served.cluster, 0
-    with observed(tmp_path, added(*_objects())) as other:
+    with observed(tmp_path, added(*_backlog_objects())) as other:
         whole = build_projection(other)
     while True:
         tries += 1
@@ -202,7 +204,7 @@ def test_a_stopped_projection_goes_on_to_the_same_rows(backlog: Api, tmp_path: P
     assert (found.jobs, found.capacity) == (whole.jobs, whole.capacity)
 
 
-def test_a_job_without_pods_has_a_chart_a_map_and_links(either: Api) -> None:
+def test_page_of_job_without_pods_has_chart_node_map_and_links(either: Api) -> None:
     text = _html(either, TRAIN)
     assert 'class="plot"' in text
     assert re.search(r"What its Pods would find on the nodes.* There is room for 2", Page(text).text)
@@ -212,7 +214,7 @@ def test_a_job_without_pods_has_a_chart_a_map_and_links(either: Api) -> None:
     assert "old Job in n04" in _page(either, _link(text, "Job old")).text
 
 
-def test_no_page_calls_a_workload_podgroup(backlog: Api) -> None:
+def test_no_page_labels_a_kueue_workload_as_a_podgroup(backlog: Api) -> None:
     workload = _link(_html(backlog, TRAIN), "Workload n04/job-train[^<]*")
     old_pod = next(each for each in _page(backlog, "/ui/pods").links if "/pods/old" in each)
     for path in ("/ui", TRAIN, workload, old_pod, "/ui/podgroups", "/ui/quota", "/ui/find?object=job-"):
@@ -224,7 +226,9 @@ def test_no_page_calls_a_workload_podgroup(backlog: Api) -> None:
     assert "says of Workload job-train" in " ".join(each.get("details", "") for each in told)
 
 
-def test_the_jobs_of_a_queue_come_in_pages(backlog: Api, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_quota_page_paginates_its_queues_and_their_waiting_jobs(
+    backlog: Api, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(quota, "JOBS_PER_PAGE", 3)
     every = _link(_html(backlog, "/ui/quota"), f"All {COPIES + 1} jobs that wait")
     names = _on_all_pages(backlog, every, r">Job n04/([^<]+)")
@@ -237,7 +241,7 @@ def test_the_jobs_of_a_queue_come_in_pages(backlog: Api, monkeypatch: pytest.Mon
     ]
 
 
-def test_a_tenant_has_only_its_own_backlog(backlog: Api, tmp_path: Path) -> None:
+def test_tenant_sees_only_queued_jobs_of_its_own_namespaces(backlog: Api, tmp_path: Path) -> None:
     for namespace, waits in (("n04", True), ("idle", False), ("n04", True)):
         require_tokens(backlog, tmp_path, ada={"namespaces": [namespace]})
         text = _html(backlog, "/ui?after=0", "ada")
@@ -257,14 +261,14 @@ def waited(api: Api) -> Api:
     return api
 
 
-def test_the_longest_waits_are_those_that_the_user_sees(waited: Api, tmp_path: Path) -> None:
+def test_longest_waits_respect_namespace_filter_and_tenant_access(waited: Api, tmp_path: Path) -> None:
     assert "30m waiting" in _page(waited, _link(_html(waited, "/ui"), "zzteam/late")).text
     assert "The longest waits" not in _html(waited, "/ui?namespace=default")
     require_tokens(waited, tmp_path, ada={"namespaces": ["default"]})
     assert not re.search("zzteam|The longest waits", _html(waited, "/ui", "ada"))
 
 
-def test_longest_waits_out_of_time_are_said_to_be_left_out(api: Api) -> None:
+def test_timed_out_home_page_notes_that_longest_waits_are_omitted(api: Api) -> None:
     for name in "ab":
         api.served.cluster.apply([node(name)])
         api.clock.advance_to(api.clock.now() + SECOND)
@@ -272,7 +276,9 @@ def test_longest_waits_out_of_time_are_said_to_be_left_out(api: Api) -> None:
     assert "The longest waits are left out" in _page(api, "/ui").text
 
 
-def test_a_day_of_kueue_opens_with_its_longest_waits(api: Api, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_home_page_of_recorded_kueue_day_links_to_ten_longest_waits(
+    api: Api, monkeypatch: pytest.MonkeyPatch
+) -> None:
     with open_archive(SAVED / "day" / "reclaim.jsonl.zst", "r") as log:
         import_log(api.clusters.store, "day", log)
     api.clusters.open("day").pages.patience_s = 600
@@ -287,7 +293,7 @@ def test_a_day_of_kueue_opens_with_its_longest_waits(api: Api, monkeypatch: pyte
     assert _on_all_pages(api, links[0], pattern)[: len(rivals)] == rivals
 
 
-def test_a_misspelt_namespace_is_not_called_free_of_waiting_jobs(either: Api) -> None:
+def test_home_page_warns_that_a_filtered_namespace_does_not_exist(either: Api) -> None:
     text = _html(either, "/ui?namespace=n4")
     assert 'there is no namespace "n4" among those that were read' in unescape(text)
     assert "No job in namespace n4 is known to wait." in text

@@ -15,7 +15,7 @@ IN_DEFAULT = "/ui/namespaces/default"
 LLAMA = f"{IN_DEFAULT}/podgroups/llama-7b"
 
 
-def _filled(api: Api) -> Api:
+def _populated(api: Api) -> Api:
     """A log of January 2026, two years later. The gang `old-run` and its Pod are deleted."""
     owned = pod("worker", group="bert")
     owned["metadata"]["ownerReferences"] = [
@@ -38,11 +38,11 @@ def _add_cluster(api: Api, name: str) -> None:
     Cluster.open(api.clusters.store, name, clock=api.clock).apply([node("n")])
 
 
-def _leads_to(api: Api, path: str, **query: str) -> str:
+def _redirect_of(api: Api, path: str, **query: str) -> str:
     return unquote(api.client.get(path, params=query, follow_redirects=False).headers["location"])
 
 
-def _listed(api: Api, text: str) -> Page:
+def _search_page(api: Api, text: str) -> Page:
     reply = api.client.get("/ui/find", params={"object": text}, follow_redirects=False)
     assert reply.status_code == 200
     return Page(reply.text)
@@ -72,21 +72,21 @@ def _listed(api: Api, text: str) -> Page:
         pytest.param("", "/ui", id="nothing"),
     ],
 )
-def test_one_match_opens_its_page(api: Api, text: str, page: str) -> None:
-    assert _leads_to(_filled(api), "/ui/find", object=text) == page
+def test_search_with_a_single_match_redirects_to_its_page(api: Api, text: str, page: str) -> None:
+    assert _redirect_of(_populated(api), "/ui/find", object=text) == page
     assert api.client.get(page).status_code == 200
 
 
 def test_several_matches_are_listed_with_gangs_first(api_on_both: Api) -> None:
-    api = _filled(api_on_both)
-    found = [link.removeprefix(IN_DEFAULT) for link in _listed(api, "ber").links if IN_DEFAULT in link]
+    api = _populated(api_on_both)
+    found = [link.removeprefix(IN_DEFAULT) for link in _search_page(api, "ber").links if IN_DEFAULT in link]
     assert found == ["/podgroups/bert", "/podgroups/bert-large", "/pods/albert"]
-    assert "default/old-run PodGroup deleted" in _listed(api, "r").text
-    assert "Nothing in cluster" in _listed(api, "default/%").text
+    assert "default/old-run PodGroup deleted" in _search_page(api, "r").text
+    assert "Nothing in cluster" in _search_page(api, "default/%").text
 
 
-def test_an_object_which_is_created_later_links_to_the_present(api: Api) -> None:
-    page = _listed(_filled(api), "llama 1")
+def test_match_created_after_the_searched_time_links_to_the_present(api: Api) -> None:
+    page = _search_page(_populated(api), "llama 1")
     assert "created later" in page.text
     assert LLAMA in page.links
 
@@ -95,40 +95,43 @@ def test_an_object_is_found_in_the_minute_of_its_creation(api: Api) -> None:
     api.post(NODES, node("first"))
     api.clock.advance_to(parse_rfc3339("2026-01-14T06:43:30Z"))
     api.post(NODES, node("late"))
-    assert _leads_to(api, "/ui/find", object="late 14 Jan 06:43") == "/ui/nodes/late?at=2"
-    assert "created later" in _listed(api, "late 14 Jan 06:42").text
+    assert _redirect_of(api, "/ui/find", object="late 14 Jan 06:43") == "/ui/nodes/late?at=2"
+    assert "created later" in _search_page(api, "late 14 Jan 06:42").text
 
 
-def test_a_typing_error_gets_similar_names(api: Api) -> None:
-    assert LLAMA in _listed(_filled(api), "llamma").links
+def test_search_with_a_typo_suggests_similar_names(api: Api) -> None:
+    assert LLAMA in _search_page(_populated(api), "llamma").links
 
 
-def test_a_long_list_says_that_it_is_cut(api: Api) -> None:
+def test_search_with_too_many_results_notes_the_truncation(api: Api) -> None:
     api.served.cluster.apply([node(f"n{number}") for number in range(MAX_RESULTS + 1)])
-    assert f"the first {MAX_RESULTS}." in _listed(api, "n").text
+    assert f"the first {MAX_RESULTS}." in _search_page(api, "n").text
 
 
-def test_a_written_moment_becomes_an_exact_one_on_the_same_page(api: Api) -> None:
+def test_at_today_redirects_to_the_same_page_with_an_exact_timestamp(api: Api) -> None:
     path = "/clusters/staging/ui/nodes/n"
-    assert _leads_to(_filled(api), path, level="2", at="today") == f"{path}?level=2&at=2028-03-10T00:00:00Z"
+    assert (
+        _redirect_of(_populated(api), path, level="2", at="today")
+        == f"{path}?level=2&at=2028-03-10T00:00:00Z"
+    )
 
 
 def test_clusters_are_listed_without_opening_them(api_on_both: Api) -> None:
     api = api_on_both
-    assert _leads_to(api, "/") == "/ui"
+    assert _redirect_of(api, "/") == "/ui"
     _add_cluster(api, "staging")
-    assert _leads_to(api, "/") == "/ui/clusters"
-    assert _leads_to(api, "/clusters/staging") == "/clusters/staging/ui"
+    assert _redirect_of(api, "/") == "/ui/clusters"
+    assert _redirect_of(api, "/clusters/staging") == "/clusters/staging/ui"
     assert "/ui/clusters" in Page(api.client.get("/ui").text).links
     page = Page(api.client.get("/ui/clusters").text)
     assert "/clusters/staging/ui" in page.links
     assert "staging 1 1 Jan 2026" in page.text
     assert api.clusters.get_if_open("staging") is None
     api.post(NODES, node("n"))
-    assert _leads_to(api, "/") == "/ui"
+    assert _redirect_of(api, "/") == "/ui"
 
 
-def test_a_page_shows_no_character_that_turns_text_around(api: Api) -> None:
+def test_search_page_replaces_right_to_left_override_characters(api: Api) -> None:
     page = api.client.get("/ui/find", params={"object": "a\u202eb"}).text
     assert "a\ufffdb" in page
     assert "\u202e" not in page

@@ -36,7 +36,7 @@ def _names(page: Page) -> list[str]:
 
 
 @pytest.mark.parametrize("dump", sample(DUMPS, every=4), ids=lambda each: each.stem)
-def test_the_counts_are_those_of_why_and_of_the_metrics(api: Api, dump: Path) -> None:
+def test_job_list_counts_match_the_why_route_and_the_metrics(api: Api, dump: Path) -> None:
     with open_file_source(dump, dump.name, ReadTally()) as source:
         assert write_sources_to_log(api.served.cluster, api.clock, [source]) == []
     api.clusters.metrics.jobs.patience_s, api.clusters.metrics.jobs.pause = 60, 0
@@ -68,7 +68,7 @@ def busy(api: Api) -> Api:
     return api
 
 
-def test_a_cause_goes_on_after_a_colon() -> None:
+def test_row_cause_includes_the_next_clause_if_one_ends_in_a_colon() -> None:
     clauses = ("all are in use:", "8 by this job", "another fact")
     cause = ShownFinding(
         stage=Stage.CREATION,
@@ -84,7 +84,7 @@ def test_a_cause_goes_on_after_a_colon() -> None:
     assert _Row(None, 0, 0, cause).first_fact == "a Pod is refused: all are in use: 8 by this job"
 
 
-def test_the_list_of_nodes_says_why_a_node_refuses_pods(api: Api) -> None:
+def test_node_list_marks_nodes_not_ready_tainted_open_or_cordoned(api: Api) -> None:
     def tainted(name: str, key: str, effect: str = "NoSchedule") -> dict:
         return node(name, taints=[{"key": key, "effect": effect}])
 
@@ -102,7 +102,7 @@ def test_a_row_has_age_gpus_outlook_stage_and_cause(busy: Api) -> None:
     assert "21 GPUs requested and waiting 3h is the longest wait 1 job runs 8 of 8 GPUs in use" in text
 
 
-def test_the_list_tells_a_job_that_waits_from_one_that_cannot_start(api: Api) -> None:
+def test_job_list_distinguishes_waiting_jobs_from_stuck_jobs(api: Api) -> None:
     runs = pod("runs", gpu=8, node="n", restartPolicy="Never")
     api.served.cluster.apply([node("n", gpu=8), runs, pod("small", gpu=8), pod("wide", gpu=16)])
     api.settle()
@@ -126,29 +126,29 @@ def test_the_list_tells_a_job_that_waits_from_one_that_cannot_start(api: Api) ->
         ("at=2", "runs"),
     ],
 )
-def test_filter_and_order(busy: Api, query: str, names: str) -> None:
+def test_job_list_is_filtered_and_sorted_by_query_parameters(busy: Api, query: str, names: str) -> None:
     assert _names(_page(busy, f"/ui?{query}")) == names.split()
 
 
-def test_stages_are_in_the_order_of_a_start(busy: Api) -> None:
+def test_sort_by_stage_follows_the_order_in_which_a_job_starts(busy: Api) -> None:
     busy.served.cluster.apply([pod("awakes", node="n")])
     assert _names(_page(busy, "/ui?sort=stage"))[-2:] == ["awakes", "runs"]
     assert _names(_page(busy, "/ui?sort=-stage"))[0] == "awakes"
 
 
-def test_a_cluster_without_nodes_has_no_figure_of_use(api: Api) -> None:
+def test_cluster_without_nodes_shows_no_usage_total(api: Api) -> None:
     api.served.cluster.apply([pod("a", cpu="1")])
     assert "in use in the cluster" not in _page(api, "/ui").text
 
 
 @pytest.mark.parametrize("lacks", [(), ("pods were read in namespace default only",)])
-def test_the_use_of_one_namespace_is_not_given_as_that_of_the_cluster(api: Api, lacks) -> None:
+def test_cluster_usage_is_hidden_if_pods_of_only_one_namespace_were_read(api: Api, lacks) -> None:
     added = NodeAdded(key="n1", object=msgspec.Raw(canonical_json(node("n1"))))
     api.served.cluster.append_observed([ClusterObserved(source="api", lacks=lacks), added])
     assert ("in use in the cluster" in _page(api, "/ui").text) is not bool(lacks)
 
 
-def test_a_long_list_goes_on_with_its_filter_and_order(api: Api) -> None:
+def test_next_page_of_job_list_preserves_filter_and_sort_order(api: Api) -> None:
     names = [f"p{number:03}" for number in range(JOBS_PER_PAGE + 1)]
     api.served.cluster.apply([*(pod(name, cpu="1") for name in names), pod("a", namespace="a")])
     first = _page(api, "/ui?namespace=default&sort=-job")

@@ -72,14 +72,16 @@ def _open(page: Page, cluster: Cluster, path: str) -> None:
     expect(page.locator("#live")).to_have_text("live")
 
 
-def _is_answer(request: Request) -> bool:
+def _is_live_update(request: Request) -> bool:
     return "prefer" in request.headers
 
 
-def test_a_gang_starts_on_its_open_page_before_the_slow_parts_come(page: Page, cluster: Cluster) -> None:
+def test_open_gang_page_shows_scheduled_before_its_slow_sections_load(page: Page, cluster: Cluster) -> None:
     _open(page, cluster, GANG)
     held: list[Route] = []
-    page.route(page.url, lambda route: route.continue_() if _is_answer(route.request) else held.append(route))
+    page.route(
+        page.url, lambda route: route.continue_() if _is_live_update(route.request) else held.append(route)
+    )
     cluster.apply([node("n2", cpu="1")])
     expect(page.locator("h1")).to_contain_text("Scheduled")
     expect(page.locator("[slot=help]")).to_have_count(0)
@@ -90,7 +92,7 @@ def test_a_gang_starts_on_its_open_page_before_the_slow_parts_come(page: Page, c
     page.wait_for_function(f"parts => ({SHOWN_PARTS})() == parts", arg=loaded.evaluate(SHOWN_PARTS))
 
 
-def test_a_page_turns_within_a_second_of_the_commit(page: Page, cluster: Cluster) -> None:
+def test_open_page_updates_within_a_second_of_a_commit(page: Page, cluster: Cluster) -> None:
     """One of ten changes is enough, since other tests can keep the machine busy."""
 
     def seconds_until_shown(name: str) -> float:
@@ -104,7 +106,7 @@ def test_a_page_turns_within_a_second_of_the_commit(page: Page, cluster: Cluster
 
 
 @pytest.mark.slow
-def test_a_gang_which_waits_again_gets_its_slow_parts(page: Page, cluster: Cluster) -> None:
+def test_open_page_loads_remedy_section_when_its_gang_waits_again(page: Page, cluster: Cluster) -> None:
     cluster.apply([node("n2", cpu="1")])
     _open(page, cluster, GANG)
     expect(page.locator("[slot=help]")).to_have_count(0)
@@ -112,7 +114,7 @@ def test_a_gang_which_waits_again_gets_its_slow_parts(page: Page, cluster: Clust
     expect(page.locator("[slot=help]")).to_be_visible()
 
 
-def test_an_update_keeps_what_the_user_did(page: Page, cluster: Cluster) -> None:
+def test_live_update_preserves_focus_input_scroll_and_open_sections(page: Page, cluster: Cluster) -> None:
     _open(page, cluster, GANG)
     history = page.locator("details", has=page.locator("summary", has_text="History"))
     history.locator("summary").first.click()
@@ -126,7 +128,7 @@ def test_an_update_keeps_what_the_user_did(page: Page, cluster: Cluster) -> None
     assert page.evaluate("scrollY") == 20
 
 
-def test_a_burst_causes_few_updates_and_a_row_keeps_focus(page: Page, cluster: Cluster) -> None:
+def test_burst_of_changes_causes_few_page_updates_and_preserves_focus(page: Page, cluster: Cluster) -> None:
     _open(page, cluster, "/nodes")
     link = page.get_by_role("link", name="n1", exact=True)
     link.focus()
@@ -137,11 +139,11 @@ def test_a_burst_causes_few_updates_and_a_row_keeps_focus(page: Page, cluster: C
         cluster.apply([node(name)])
     expect(page.locator("tbody td:first-child")).to_have_text([*names, "n1"])
     expect(link).to_be_focused()
-    assert sum(map(_is_answer, requests)) < len(names) / 3
+    assert sum(map(_is_live_update, requests)) < len(names) / 3
 
 
 @pytest.mark.slow
-def test_the_first_page_follows_the_cluster_and_keeps_its_filter(page: Page, cluster: Cluster) -> None:
+def test_home_page_updates_live_and_preserves_its_namespace_filter(page: Page, cluster: Cluster) -> None:
     cluster.apply([pod("other", cpu="9", namespace="theirs")])
     _open(page, cluster, "?namespace=default")
     expect(page.locator("#waiting tbody a")).to_have_text(["g"])
@@ -161,7 +163,7 @@ def test_a_hidden_tab_closes_its_stream_and_catches_up(page: Page) -> None:
 
 
 @pytest.mark.slow
-def test_a_page_reconnects_even_to_a_shorter_log(page: Page, tmp_path: Path) -> None:
+def test_page_reconnects_to_a_restarted_server_with_a_shorter_log(page: Page, tmp_path: Path) -> None:
     with serving(tmp_path, "--no-worker") as first:
         first.post("/api/v1/nodes", node("a"), node("b"))
         page.goto(f"{first.url}/ui/nodes")
@@ -174,7 +176,7 @@ def test_a_page_reconnects_even_to_a_shorter_log(page: Page, tmp_path: Path) -> 
 
 
 @pytest.mark.slow
-def test_a_page_is_not_live_during_a_gap_of_its_record(page: Page, folder: Path) -> None:
+def test_page_is_marked_out_of_date_during_a_recording_gap(page: Page, folder: Path) -> None:
     with closing(open_store(str(folder / "ganger.db"), create=False)) as store:
         record = Cluster.open(store, uuid4().hex, clock=SystemClock())
         writer = RecordWriter(record, "uid", "scheduling")
@@ -189,13 +191,13 @@ def test_a_page_is_not_live_during_a_gap_of_its_record(page: Page, folder: Path)
 
 
 @pytest.mark.parametrize("path", ["", "/decisions", "/nodes", "/nodes/n", GANG])
-def test_only_a_page_of_the_present_is_live(api: Api, path: str) -> None:
+def test_page_subscribes_to_log_stream_unless_it_shows_a_past_moment(api: Api, path: str) -> None:
     api.served.cluster.apply([node("n"), group("g", min_count=1)])
     assert 'data-stream="/ganger/v1/log?after=2' in api.client.get(f"/ui{path}").text
     assert "data-stream" not in api.client.get(f"/ui{path}?at=2").text
 
 
-def test_a_pod_follows_the_groups_above_it_even_a_missing_one(api: Api) -> None:
+def test_pod_page_subscribes_to_its_ancestor_groups_even_if_missing(api: Api) -> None:
     middle = composite("middle", parentCompositePodGroupName="root")
     tree = [middle, *group_with_pods("g", cpus=[], min_count=1, parent="middle")]
     api.served.cluster.apply([*tree, pod("a", group="g"), pod("b", group="none")])

@@ -42,7 +42,7 @@ def _names(api: Api, path: str) -> list[str]:
     return re.findall(r'href="/ui/nodes/(\w+)"', api.client.get(path).raise_for_status().text)
 
 
-def test_bars_have_one_scale_and_count_cards(mixed: Api) -> None:
+def test_gpu_bars_share_one_scale_and_count_physical_cards(mixed: Api) -> None:
     text = mixed.client.get("/ui/nodes").text
     rows = re.findall(r'<svg aria-hidden="true">(.*?)</svg> <span>([^<]*)', text)
     bars = {use: dict(re.findall(r'class="(\w+)" x="[^"]*" width="([\d.]+)%', bar)) for bar, use in rows}
@@ -73,7 +73,7 @@ def test_bars_have_one_scale_and_count_cards(mixed: Api) -> None:
         ("search=nothing", ""),
     ],
 )
-def test_filter_and_order(mixed: Api, query: str, names: str) -> None:
+def test_node_list_is_filtered_and_sorted_by_query_parameters(mixed: Api, query: str, names: str) -> None:
     assert _names(mixed, f"/ui/nodes?{query}") == names.split()
 
 
@@ -86,20 +86,22 @@ def test_the_next_page_keeps_filter_and_order(mixed: Api, monkeypatch: pytest.Mo
 
 
 @pytest.mark.parametrize("query", ["sort=size", "state=up", "after=-1", "after=x", "search=a%3D("])
-def test_a_bad_parameter_is_named(mixed: Api, query: str) -> None:
+def test_invalid_query_parameter_returns_400_naming_the_parameter(mixed: Api, query: str) -> None:
     reply = mixed.client.get(f"/ui/nodes?{query}")
     assert reply.status_code == 400
     assert f"{query.partition('=')[0]}: Invalid value" in Page(reply.text).text
 
 
-def test_a_tenant_sees_the_same_bars(mixed: Api, tmp_path) -> None:
+def test_tenant_sees_node_gpu_usage_but_no_other_namespace_name(mixed: Api, tmp_path) -> None:
     require_tokens(mixed, tmp_path, ada={"namespaces": ["default"]})
     text = mixed.client.get("/ui/nodes", headers=bearer("ada")).text
     assert ("4 of 6, 2 failed" in text, "H100" in text, "zz" in text) == (True, True, False)
 
 
 @pytest.mark.parametrize("lacks", [(), ("pods were read in namespace default only",)])
-def test_an_observed_node_has_its_condition_and_its_bounds(api: Api, lacks: tuple[str, ...]) -> None:
+def test_node_shows_not_ready_and_free_as_upper_bound_if_pods_are_unread(
+    api: Api, lacks: tuple[str, ...]
+) -> None:
     down = node("n1", gpu=8)
     down["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
     added = NodeAdded(key="n1", object=msgspec.Raw(canonical_json(down)))

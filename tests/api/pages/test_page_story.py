@@ -25,18 +25,18 @@ def _text(api: Api, path: str = GANG) -> str:
 
 
 def _bars(api: Api, path: str = GANG) -> dict[str, str]:
-    """What a screen reader says of each row of the Gantt chart, without the dates."""
+    """Return the ARIA label of each row of the Gantt chart, without the dates."""
     rows = re.findall(
         r'>([\w-]+)</a> <span[^\n]*\n<svg role="img" aria-label="([^"]*)', api.client.get(path).text
     )
     return {name: re.sub(r" (from|since) [^,]*", "", said) for name, said in rows}
 
 
-def _later(api: Api, hours: int) -> None:
+def _advance_hours(api: Api, hours: int) -> None:
     api.clock.advance_to((api.clock.now() // HOUR + hours) * HOUR)
 
 
-def _end(api: Api, **phases: str) -> None:
+def _end_pods(api: Api, **phases: str) -> None:
     for name, phase in phases.items():
         body = api.get(f"{PODS}/{name}") | {"status": {"phase": phase}}
         assert api.client.put(f"{PODS}/{name}/status", json=body).status_code == 200
@@ -52,30 +52,30 @@ def _delete_gang(api: Api) -> None:
 @pytest.fixture
 def waiting(api: Api) -> Api:
     """A gang has waited five hours. `early` had a node before it came, and `late` took the other one."""
-    _later(api, 1)
+    _advance_hours(api, 1)
     api.post(NODES, node("n1", cpu="1"), node("n2", cpu="1"))
     api.post(PODS, pod("early", cpu="1"))
     api.settle()
-    _later(api, 1)
+    _advance_hours(api, 1)
     api.post(GROUPS, group("g", min_count=2))
     api.post(PODS, pod("a", cpu="1", group="g"), pod("b", cpu="1", group="g"))
     api.settle()
-    _later(api, 2)
+    _advance_hours(api, 2)
     api.post(PODS, pod("late", cpu="1"))
     api.settle()
-    _later(api, 3)
+    _advance_hours(api, 3)
     return api
 
 
 @pytest.fixture
 def started(waiting: Api) -> Api:
     """The same gang has run for four hours."""
-    _end(waiting, early="Succeeded", late="Succeeded")
-    _later(waiting, 4)
+    _end_pods(waiting, early="Succeeded", late="Succeeded")
+    _advance_hours(waiting, 4)
     return waiting
 
 
-def test_a_waiting_gang_has_its_numbers(waiting: Api) -> None:
+def test_waiting_gang_page_shows_size_wait_time_and_competing_jobs(waiting: Api) -> None:
     text = _text(waiting)
     for said in (
         "2 Pods · 2 cpu",
@@ -87,20 +87,20 @@ def test_a_waiting_gang_has_its_numbers(waiting: Api) -> None:
     assert _bars(waiting) == {"g": "waits", "early": "runs", "late": "runs"}
 
 
-def test_the_whole_wait_is_drawn_at_each_of_its_moments_and_afterwards(waiting: Api) -> None:
+def test_gantt_chart_shows_the_whole_wait_even_at_a_past_position(waiting: Api) -> None:
     during = waiting.served.cluster.position
-    _end(waiting, early="Succeeded", late="Succeeded")
+    _end_pods(waiting, early="Succeeded", late="Succeeded")
     whole = {"g": "waited for 5h", "early": "ran for 6h", "late": "ran for 3h"}
     assert _bars(waiting, f"{GANG}?at={during}") == _bars(waiting) == whole
 
 
 def test_a_gang_that_was_deleted_while_it_waited_shows_which_jobs_had_the_nodes(waiting: Api) -> None:
     _delete_gang(waiting)
-    _later(waiting, 9)
+    _advance_hours(waiting, 9)
     assert _bars(waiting) == {"g": "waited for 5h", "early": "runs", "late": "runs"}
 
 
-def test_a_running_gang_says_how_long_it_waited(started: Api) -> None:
+def test_running_gang_page_shows_its_wait_time_and_run_time(started: Api) -> None:
     text = _text(started)
     for said in (
         "Scheduled: 2 members running",
@@ -121,44 +121,46 @@ def test_a_running_gang_says_how_long_it_waited(started: Api) -> None:
         ("Failed", "Failed", "2 Pods failed"),
     ],
 )
-def test_only_a_gang_that_ended_well_is_a_success(
+def test_finished_gang_page_counts_succeeded_and_failed_pods(
     started: Api, a: str, b: str, said: str, deleted: bool
 ) -> None:
-    _end(started, a=a, b=b)
-    _later(started, 7)
+    _end_pods(started, a=a, b=b)
+    _advance_hours(started, 7)
     assert "4h ran on 2 nodes" in _text(started)
     if deleted:
         _delete_gang(started)
     assert said in _text(started)
 
 
-def test_only_whole_gpus_of_one_maker_are_shortened() -> None:
+def test_with_gpus_abbreviates_only_the_nvidia_com_gpu_resource() -> None:
     others = "2 nvidia.com/gpu.shared, 3 nvidia.com/gpumem, 4 amd.com/gpu"
     assert (
         shorten_gpu_amounts(f"1 nvidia.com/gpu, 11 nvidia.com/gpu. {others}") == f"1 GPU, 11 GPUs. {others}"
     )
 
 
-def test_a_text_that_only_looks_like_a_time_stays() -> None:
+def test_with_times_leaves_an_invalid_timestamp_unchanged() -> None:
     assert mark_up_times("at 2026-13-45T00:00:00Z").striptags() == "at 2026-13-45T00:00:00Z"
 
 
 @given(st.integers(-50, 150), st.none() | st.integers(0, 200), st.integers(0, 100))
-def test_a_bar_can_be_seen_and_stays_on_its_axis(begin: int, length: int | None, end: int) -> None:
+def test_gantt_bar_has_positive_width_and_stays_within_the_axis(
+    begin: int, length: int | None, end: int
+) -> None:
     row = BarRow("job", "", "", [BarPeriod("runs", begin, None if length is None else begin + length)])
     for bar in BarChart([row], 0, end).bars(row):
         assert 0 <= bar.left < bar.left + bar.width <= 100.01
 
 
-def test_a_page_says_when_its_log_has_had_no_event_for_long(waiting: Api) -> None:
+def test_page_warns_when_the_log_has_had_no_event_for_days(waiting: Api) -> None:
     said = "The log has had no event since"
     assert said not in _text(waiting)
-    _later(waiting, 48)
+    _advance_hours(waiting, 48)
     assert said in _text(waiting)
     assert said not in _text(waiting, f"{GANG}?at={waiting.served.cluster.position}")
 
 
-def test_the_map_says_that_it_is_later_than_the_attempt(api: Api) -> None:
+def test_node_map_notes_that_it_is_newer_than_the_last_attempt(api: Api) -> None:
     """A node has become free since the last attempt. The headline and the map both count it."""
     nodes = [node(f"n{index}", gpu=8) for index in range(4)]
     holders = [pod(f"holder-{index}", gpu=8, node=f"n{index}") for index in range(2)]

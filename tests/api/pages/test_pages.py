@@ -73,8 +73,8 @@ def _same_moment(link: str, start: str) -> bool:
     )
 
 
-def _incident(api: Api, name: str) -> str:
-    """Where the pages of an incident are."""
+def _import_incident(api: Api, name: str) -> str:
+    """Import an incident as a cluster, and return the root path of its pages."""
     with (INCIDENTS / f"{name}.jsonl").open("rb") as log:
         import_log(api.clusters.store, name, log)
     return f"/clusters/{name}/ui"
@@ -82,7 +82,7 @@ def _incident(api: Api, name: str) -> str:
 
 @pytest.mark.parametrize("name", sample(NAMES, every=6))
 def test_every_object_of_an_incident_is_reached_by_links(api: Api, name: str) -> None:
-    root = _incident(api, name)
+    root = _import_incident(api, name)
     pages = _crawl(api, root)
     assert all(link.startswith(f"/clusters/{name}/") for page in pages.values() for link in page.links)
     state = api.clusters.open(name).cluster.state
@@ -112,14 +112,14 @@ def test_every_object_of_an_incident_is_reached_by_links(api: Api, name: str) ->
         ("slow-to-end", "prod/podgroups/chat-serving", "it waits for Pod batch/backfill-1 to end"),
     ],
 )
-def test_the_cause_of_an_incident_is_at_the_top(api: Api, name: str, gang: str, said: str) -> None:
-    text = _page(api, f"{_incident(api, name)}/namespaces/{gang}").text
+def test_gang_page_shows_the_cause_above_the_wait_time(api: Api, name: str, gang: str, said: str) -> None:
+    text = _page(api, f"{_import_incident(api, name)}/namespaces/{gang}").text
     assert text.index(said) < text.index("waiting, since")
     assert ("ray-learner decided it" in text) == (name == "part-too-big")
 
 
-def test_a_past_moment_is_kept_from_page_to_page(api: Api) -> None:
-    root = _incident(api, "part-too-big")
+def test_links_carry_the_at_parameter_from_page_to_page(api: Api) -> None:
+    root = _import_incident(api, "part-too-big")
     pages = _crawl(api, f"{root}?at=12")
     assert len(pages) > 10
     assert all("position 12," in page.text for page in pages.values())
@@ -127,8 +127,8 @@ def test_a_past_moment_is_kept_from_page_to_page(api: Api) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("at", sample(["", "?at=12", "?at=-1s"], every=3))
-def test_nothing_on_a_page_leads_to_another_cluster(api: Api, at: str) -> None:
-    root = _incident(api, "part-too-big")
+def test_links_and_forms_of_a_page_stay_within_its_cluster(api: Api, at: str) -> None:
+    root = _import_incident(api, "part-too-big")
     pages = {each.partition("?")[0]: page for each, page in _crawl(api, f"{root}{at}").items()}
     pages["an error"] = _page(api, f"{root}/services{at}", 404)
     for path, page in pages.items():
@@ -153,7 +153,7 @@ def rejected(api: Api) -> Api:
 GANG = "/namespaces/default/podgroups/g"
 
 
-def test_a_page_says_what_why_and_history_say(rejected: Api) -> None:
+def test_gang_page_contains_the_why_answer_and_the_history(rejected: Api) -> None:
     told = rejected.get(f"{BOOK}{GANG}/why?deadline={LONG_S}")
     page = _page(rejected, f"/ui{GANG}")
     assert told["wouldHelp"]
@@ -186,18 +186,18 @@ LEFT_OUT = frozenset(
 """Fields that the page says in other words, or that others say."""
 
 
-def _said_in(told: object) -> Iterator[str]:
+def _texts_to_show(told: object) -> Iterator[str]:
     """The texts of an explanation that its page has to show."""
     if isinstance(told, str):
         yield told
     elif isinstance(told, list):
         for each in told:
-            yield from _said_in(each)
+            yield from _texts_to_show(each)
     elif isinstance(told, dict):
         for name, each in told.items():
             is_in_parts = name == "text" and told.keys() >= {"summary", "clauses"}
             if name not in LEFT_OUT and not is_in_parts and not (name == "message" and "children" in told):
-                yield from _said_in(each)
+                yield from _texts_to_show(each)
 
 
 def _missing(told: object, page: Page) -> list[str]:
@@ -205,10 +205,10 @@ def _missing(told: object, page: Page) -> list[str]:
     above, _, history = page.text.partition(" History position time what happened ")
     assert history
     shown = f"{above} {history.partition(' every node JSON ')[2]}".replace("; ", " ")
-    return [text for text in dict.fromkeys(_said_in(told)) if not _is_on(shown, text)]
+    return [text for text in dict.fromkeys(_texts_to_show(told)) if not _is_shown(shown, text)]
 
 
-def _is_on(shown: str, text: str) -> bool:
+def _is_shown(shown: str, text: str) -> bool:
     """Whether a page shows `text`, as it is or as people write a subject, a time or an amount.
 
     Its clauses may have lines of their own.
@@ -228,8 +228,8 @@ def _is_on(shown: str, text: str) -> bool:
     return any(" ".join(form.replace("; ", " ").split()) in shown for form in forms)
 
 
-def _show_all(api: Api, prefix: str, level: int) -> None:
-    """Look whether every object's page in the cluster at `prefix` shows all that `why` says."""
+def _assert_pages_match_why(api: Api, prefix: str, level: int) -> None:
+    """Assert that each object's page in the cluster at `prefix` shows every text of `why`."""
     subjects = [each for each in _crawl(api, f"{prefix}/ui") if "/ui/namespaces/" in each]
     assert subjects
     for subject in subjects:
@@ -243,14 +243,16 @@ def _show_all(api: Api, prefix: str, level: int) -> None:
     ("name", "level"),
     sample(product(NAMES, [1, 2, 3]), every=15),
 )
-def test_a_page_shows_all_that_why_says(api: Api, name: str, level: int) -> None:
-    _incident(api, name)
-    _show_all(api, f"/clusters/{name}", level)
+def test_object_pages_show_every_text_of_the_why_answer_at_each_level(
+    api: Api, name: str, level: int
+) -> None:
+    _import_incident(api, name)
+    _assert_pages_match_why(api, f"/clusters/{name}", level)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("level", rounds([3], ci=[1, 2, 3]))
-def test_a_page_shows_obstacles_and_whom_a_preemption_could_have_chosen(api: Api, level: int) -> None:
+def test_page_shows_taint_obstacles_and_preemption_candidates(api: Api, level: int) -> None:
     tainted = [{"key": "dedicated", "value": "search", "effect": "NoSchedule"}]
     apply = api.served.cluster.apply
     apply(
@@ -273,10 +275,10 @@ def test_a_page_shows_obstacles_and_whom_a_preemption_could_have_chosen(api: Api
     told = api.get(f"{BOOK}{urgent}/why?level={level}&at={refused}&deadline={LONG_S}")
     assert level == 1 or len(told["preemption"]["candidates"]) == 2
     assert _missing(told, _page(api, f"/ui{urgent}?level={level}&at={refused}")) == []
-    _show_all(api, "", level)
+    _assert_pages_match_why(api, "", level)
 
 
-def test_a_gang_that_has_finished_lacks_nothing(rejected: Api) -> None:
+def test_page_of_a_succeeded_gang_reports_no_missing_pods(rejected: Api) -> None:
     rejected.post(NODES, node("n2", cpu="1"))
     rejected.settle()
     for name in "ab":
@@ -287,7 +289,7 @@ def test_a_gang_that_has_finished_lacks_nothing(rejected: Api) -> None:
     assert "Missing" not in page.text
 
 
-def test_both_voices_of_an_observed_cluster_are_on_the_page(api: Api, tmp_path: Path) -> None:
+def test_observed_gang_page_shows_scheduler_message_and_gangers_verdict(api: Api, tmp_path: Path) -> None:
     file = tmp_path / "observed.json"
     file.write_text("\n".join(map(json.dumps, recorded("coscheduling/gang-lacks-gpus")[:208])))
     with open_file_source(file, file.name, ReadTally()) as source:
@@ -305,7 +307,7 @@ async def _forever(*_: object, **__: object) -> None:
 
 
 async def _first_part(api: Api, path: str) -> str:
-    """What a browser has of a page while the rest is not there yet."""
+    """Return the first chunk of a streamed page."""
     parts: asyncio.Queue[bytes] = asyncio.Queue()
 
     async def send(message: Message) -> None:
@@ -319,7 +321,9 @@ async def _first_part(api: Api, path: str) -> str:
     return first.decode()
 
 
-def test_the_search_for_help_holds_nothing_back(rejected: Api, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_page_streams_verdict_and_history_before_remedy_search_ends(
+    rejected: Api, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(frame, "run_in_threadpool", _forever)
     first = asyncio.run(_first_part(rejected, f"/ui{GANG}"))
     for text in ("minCount (2) cannot be satisfied", "Looking for what would help", "Pod a created"):
@@ -327,14 +331,16 @@ def test_the_search_for_help_holds_nothing_back(rejected: Api, monkeypatch: pyte
     assert "</html>" not in first
 
 
-def test_a_page_is_whole_when_the_search_for_help_is_refused(
+def test_page_still_renders_when_server_is_too_busy_for_remedy_search(
     rejected: Api, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(frame, "run_in_threadpool", Mock(side_effect=TooManyRequests("the server is busy")))
     assert "This is not known: the server is busy" in _page(rejected, f"/ui{GANG}").text
 
 
-def test_a_failed_search_is_noted(rejected: Api, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_remedy_search_failures_are_shown_under_would_help(
+    rejected: Api, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(search_budget, "SURVIVED_ERRORS", (KeyError,))
     monkeypatch.setattr(job_search, "search_changes_on", Mock(side_effect=KeyError("a fault")))
     failures = rejected.get(f"{BOOK}{GANG}/why")["wouldHelpFailures"]
@@ -343,7 +349,7 @@ def test_a_failed_search_is_noted(rejected: Api, monkeypatch: pytest.MonkeyPatch
     assert all(each in helps for each in failures)
 
 
-def test_the_first_page_cannot_tell_while_the_server_is_busy(
+def test_home_page_shows_cannot_tell_while_the_server_is_busy(
     rejected: Api, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(frame, "run_in_threadpool", Mock(side_effect=TooManyRequests("the server is busy")))
@@ -351,13 +357,13 @@ def test_the_first_page_cannot_tell_while_the_server_is_busy(
 
 
 @pytest.mark.parametrize("level", [2, 3])
-def test_a_deeper_level_tells_of_nodes(rejected: Api, level: int) -> None:
+def test_levels_2_and_3_show_node_details_and_link_to_the_json(rejected: Api, level: int) -> None:
     page = _page(rejected, f"/ui{GANG}?level={level}")
     assert "among 1 nodes" in page.text
     assert f"/ganger/v1{GANG}/why" in page.links
 
 
-def test_the_decisions(rejected: Api) -> None:
+def test_decisions_page_lists_an_attempt_with_a_link_to_its_position(rejected: Api) -> None:
     decisions = _page(rejected, "/ui/decisions")
     assert "attempt 1: Unschedulable" in decisions.text
     assert f"/ui{GANG}?at=5" in decisions.links
@@ -378,13 +384,13 @@ def test_findings_that_many_decisions_share_are_read_once(
     assert event.call_count == 1
 
 
-def test_an_empty_cluster_has_pages(api: Api) -> None:
+def test_pages_of_an_empty_cluster_show_empty_state_messages(api: Api) -> None:
     assert "No job waits to start." in _page(api, "/ui").text
     assert "There are no decisions yet." in _page(api, "/ui/decisions").text
     assert "There are none." in _page(api, "/ui/pods").text
 
 
-def test_the_server_leads_browsers_to_the_page(api: Api) -> None:
+def test_root_path_redirects_browsers_to_the_ui(api: Api) -> None:
     for root in ("", "/clusters/default"):
         reply = api.client.get(f"{root}/", follow_redirects=False)
         assert (reply.status_code, reply.headers["location"]) == (307, f"{root}/ui")
@@ -394,12 +400,12 @@ def test_the_server_leads_browsers_to_the_page(api: Api) -> None:
     )
 
 
-def test_an_object_is_found_by_its_name(rejected: Api) -> None:
+def test_search_by_kind_and_name_redirects_to_the_object_page(rejected: Api) -> None:
     reply = rejected.client.get("/ui/find?object=pg/g&at=4", follow_redirects=False)
     assert (reply.status_code, reply.headers["location"]) == (307, f"/ui{GANG}?at=4")
 
 
-def test_a_long_list_goes_on(api: Api) -> None:
+def test_long_pod_list_continues_on_a_next_page(api: Api) -> None:
     names = [f"p{number:03}" for number in range(ROWS_PER_PAGE + 1)]
     api.served.cluster.apply([pod(name, cpu="1") for name in names])
     first = _page(api, "/ui/pods")
@@ -411,7 +417,7 @@ def test_a_long_list_goes_on(api: Api) -> None:
     ]
 
 
-def test_a_long_history_goes_on(api: Api) -> None:
+def test_long_node_history_continues_on_a_next_page(api: Api) -> None:
     api.post(NODES, node("n1", cpu="1"))
     for number in range(ROWS_PER_PAGE):
         api.served.cluster.apply([node("n1", cpu=str(number + 2))])
@@ -436,7 +442,9 @@ def test_a_long_history_goes_on(api: Api) -> None:
         pytest.param("/clusters/nobody/ui", 404, 'clusters "nobody" not found', id="no such cluster"),
     ],
 )
-def test_what_cannot_be_shown_is_said_on_a_page(api: Api, path: str, code: int, said: str) -> None:
+def test_bad_path_or_parameter_gets_an_html_error_page_with_the_reason(
+    api: Api, path: str, code: int, said: str
+) -> None:
     assert said in _page(api, path, code).text
 
 
@@ -444,7 +452,7 @@ def test_what_cannot_be_shown_is_said_on_a_page(api: Api, path: str, code: int, 
     "path",
     ["/ui/<script>alert(1)</script>", "/ui?at=<b>", "/ui/find?object=<img src=x>/y", '/ui/nodes/"><b>n</b>'],
 )
-def test_nothing_of_a_request_becomes_markup(api: Api, path: str) -> None:
+def test_html_in_request_path_or_query_is_escaped(api: Api, path: str) -> None:
     reply = api.client.get(path)
     assert reply.status_code in ((200,) if "find" in path else (400, 404))
     assert not Page(reply.text).tags & {"b", "img"}

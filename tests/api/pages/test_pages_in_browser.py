@@ -84,7 +84,9 @@ def url(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     "screen", sample(SCREENS, every=4), ids=lambda screen: f"{screen.width}-{screen.mode}"
 )
 @pytest.mark.slow
-def test_every_kind_of_page_can_be_read(chromium: Browser, url: str, screen: Screen) -> None:
+def test_pages_have_no_overflow_console_error_or_accessibility_violation(
+    chromium: Browser, url: str, screen: Screen
+) -> None:
     size = {"width": screen.width, "height": screen.height}
     wrong: dict[str, object] = {}
     with chromium.new_context(viewport=size, color_scheme=screen.mode, base_url=url) as context:
@@ -96,7 +98,7 @@ def test_every_kind_of_page_can_be_read(chromium: Browser, url: str, screen: Scr
             reply = page.goto(path)
             assert reply is not None
             page.evaluate(UNFOLD)
-            found = [*said[not reply.ok :], *page.evaluate(CUT_OFF), *_findings(page)]
+            found = [*said[not reply.ok :], *page.evaluate(CUT_OFF), *_axe_violations(page)]
             said.clear()
             if page.evaluate("document.documentElement.scrollWidth") > screen.width:
                 found.append("it scrolls sideways")
@@ -106,7 +108,7 @@ def test_every_kind_of_page_can_be_read(chromium: Browser, url: str, screen: Scr
 
 
 @pytest.mark.slow
-def test_every_kind_of_page_is_whole_without_scripts_at_twice_the_size(chromium: Browser, url: str) -> None:
+def test_pages_are_fully_visible_without_scripts_at_200_percent_zoom(chromium: Browser, url: str) -> None:
     size = {"width": 721, "height": 450}  # a desk at 200 %, just too wide for the layout of a phone
     with chromium.new_context(viewport=size, java_script_enabled=False, base_url=url) as context:
         page = context.new_page()
@@ -121,7 +123,9 @@ def test_every_kind_of_page_is_whole_without_scripts_at_twice_the_size(chromium:
 
 
 @pytest.mark.parametrize("is_secure", [True, False], ids=["https", "http"])
-def test_a_button_copies_the_commands(chromium: Browser, url: str, is_secure: bool) -> None:
+def test_copy_button_puts_kubectl_commands_on_the_clipboard(
+    chromium: Browser, url: str, is_secure: bool
+) -> None:
     with chromium.new_context(base_url=url, permissions=["clipboard-read", "clipboard-write"]) as context:
         page = context.new_page()
         page.goto(WAITING)
@@ -136,7 +140,7 @@ def test_a_button_copies_the_commands(chromium: Browser, url: str, is_secure: bo
         assert copied == first.locator("pre").text_content()
 
 
-def test_the_bar_of_links_is_one_row_on_a_desk(chromium: Browser, url: str) -> None:
+def test_navigation_bar_fits_in_one_row_on_a_desktop_screen(chromium: Browser, url: str) -> None:
     with chromium.new_context(viewport={"width": 1280, "height": 800}, base_url=url) as context:
         page = context.new_page()
         page.goto("/clusters/queues/ui")
@@ -153,33 +157,35 @@ def test_commands_show_without_scripts(chromium: Browser, url: str) -> None:
 
 
 @pytest.mark.slow
-def test_signing_in_and_out(chromium: Browser, tmp_path: Path) -> None:
+def test_sign_in_returns_to_requested_page_and_sign_out_clears_cookie(
+    chromium: Browser, tmp_path: Path
+) -> None:
     tokens = write_tokens(tmp_path, ada={"namespaces": ["a"]})
     with serving(tmp_path, "--auth", str(tokens)) as server, chromium.new_context() as context:
         page, wanted = context.new_page(), f"{server.url}/ui/pods?after=a"
         page.goto(wanted)
         for user in ("unknown", "ada"):
-            assert _findings(page) == []
+            assert _axe_violations(page) == []
             page.get_by_label("token").fill(token_of(user))
             with page.expect_navigation():
                 page.get_by_role("button", name="Sign in").click()
         assert (page.url, page.evaluate("document.cookie")) == (wanted, "")
         page.locator("#live[data-state=live]").wait_for()
         for role in ("link", "button"):
-            assert _findings(page) == []
+            assert _axe_violations(page) == []
             with page.expect_navigation():
                 page.get_by_role(role, name="Sign out").click()
         assert context.cookies() == []
 
 
-def _findings(page: Page) -> list[str]:
-    """What axe finds against WCAG and good practice."""
+def _axe_violations(page: Page) -> list[str]:
+    """Return the violations of WCAG and good practice that axe finds."""
     found = Axe().run(page).response["violations"]
     return [f"{each['id']}: {node['html'][:200]}" for each in found for node in each["nodes"][:2]]
 
 
 @pytest.mark.parametrize(("width", "height"), [(1280, 720), (390, 664)], ids=["laptop", "phone"])
-def test_the_outlook_and_the_first_remedy_need_no_scrolling_and_no_script(
+def test_verdict_and_first_remedy_are_visible_without_scrolling_or_scripts(
     chromium: Browser, url: str, width: int, height: int
 ) -> None:
     """The height of the phone is what its browser leaves for the page."""
@@ -215,7 +221,9 @@ def test_further_remedies_unfold_without_scripts(chromium: Browser, url: str) ->
 
 
 @pytest.mark.parametrize("width", [1280, 390])
-def test_the_outlook_is_that_of_the_search(chromium: Browser, url: str, width: int) -> None:
+def test_page_shows_cannot_start_when_only_the_remedy_search_proves_it(
+    chromium: Browser, url: str, width: int
+) -> None:
     """Its running member has chosen a rack. Only the search shows that waiting is in vain there."""
     with chromium.new_context(viewport={"width": width, "height": 720}, base_url=url) as context:
         page = context.new_page()

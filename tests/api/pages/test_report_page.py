@@ -38,7 +38,7 @@ def _job(namespace: str, **periods: tuple[GpuPeriod, ...]) -> JobRow:
     st.lists(st.tuples(st.integers(0, 30), st.none() | st.integers(0, 30), st.integers(1, 8)), max_size=5),
     st.sets(st.integers(5, 25), min_size=2).map(sorted),
 )
-def test_a_series_has_the_mean_of_all_instants(
+def test_gpu_series_value_is_the_time_weighted_mean_of_its_interval(
     drawn: list[tuple[int, int | None, int]], edges: list[int]
 ) -> None:
     periods = tuple(
@@ -53,7 +53,7 @@ def test_a_series_has_the_mean_of_all_instants(
     assert (found.waiting, found.allocated) == (means, {"ours": means} if any(means) else {})
 
 
-def test_a_long_queue_takes_no_height_from_the_cluster_and_small_namespaces_are_one() -> None:
+def test_gpu_chart_clips_a_huge_backlog_and_merges_small_namespaces() -> None:
     jobs = [_job(f"n{gpus}", allocated=(GpuPeriod(0, None, gpus * CARD),)) for gpus in range(1, 10)]
     jobs.append(_job("queued", waiting=(GpuPeriod(0, None, 90_000 * CARD),)))
     chart = gpu_chart(Projection(0, HOUR, jobs, [CapacityStep(0, 45 * CARD)]), 0, HOUR, lambda _: True)
@@ -74,7 +74,7 @@ def busy(api: Api) -> Api:
     return api
 
 
-def test_the_page_has_the_figures_of_its_json(busy: Api) -> None:
+def test_report_page_shows_the_same_numbers_as_its_json_link(busy: Api) -> None:
     page = _page(busy, "/ui/report?since=-150m")
     assert "a 20.0 0 0 0 - - - - - - - b 0 25 25 0 120m 120m 120m 120m 0s 120m 0s total 20.0 25" in page.text
     report = busy.get(next(each for each in page.links if each.startswith("/ganger")))
@@ -84,7 +84,7 @@ def test_the_page_has_the_figures_of_its_json(busy: Api) -> None:
     ]
 
 
-def test_the_page_groups_by_model_and_by_a_label_whose_value_is_no_markup(api: Api) -> None:
+def test_report_groups_by_gpu_model_or_label_and_escapes_label_values(api: Api) -> None:
     runs = pod("runs", gpu=2, nodeName="n1")
     runs["metadata"]["labels"] = {"team": "<b>x</b>"}
     record = Advising(
@@ -133,13 +133,15 @@ def test_the_table_is_sorted_and_cut_into_pages(busy: Api) -> None:
         ("sort=size", 400, "must be one of name, gpuHours"),
     ],
 )
-def test_an_empty_window_or_a_bad_choice_gets_a_sentence(busy: Api, query: str, code: int, text: str) -> None:
+def test_empty_time_window_or_invalid_parameter_gets_an_explanation(
+    busy: Api, query: str, code: int, text: str
+) -> None:
     reply = busy.client.get(f"/ui/report?{query}")
     assert reply.status_code == code
     assert text in Page(reply.text).text
 
 
-def test_a_long_wait_leads_to_the_waiting_job_which_had_no_pods_and_is_deleted(api: Api) -> None:
+def test_report_links_a_deleted_podless_job_to_the_time_it_waited(api: Api) -> None:
     record = Advising(api.served.cluster.log.store, node("n1", gpu=8))
     job = batch_job(suspend=True, labels={"kueue.x-k8s.io/queue-name": "q"})
     job["metadata"]["creationTimestamp"] = rfc3339(record.clock.now())

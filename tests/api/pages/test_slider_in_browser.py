@@ -68,7 +68,7 @@ def _drag(page: Page, begin: float, end: float) -> None:
 
 
 @pytest.mark.slow
-def test_a_drag_reads_out_the_moment_and_goes_there(page: Page) -> None:
+def test_drag_shows_the_pointed_time_and_navigates_there_on_release(page: Page) -> None:
     _drag(page, 50, 10.5)
     expect(page.locator(".pointed")).to_have_text("2 Mar 08:10: 0 of 24 GPUs in use, 0 waiting")
     with _next_page(page):
@@ -137,7 +137,9 @@ def test_the_wheel_with_control_zooms_around_the_pointer(page: Page) -> None:
         pytest.param([40, 80], [20, 60], (50, 20, 120), id="drag with two fingers"),
     ],
 )
-def test_touch(page: Page, down: Sequence[float], up: Sequence[float], expected: tuple[int, ...]) -> None:
+def test_touch_gestures_select_a_time_and_zoom_or_pan_the_window(
+    page: Page, down: Sequence[float], up: Sequence[float], expected: tuple[int, ...]
+) -> None:
     screen = page.context.new_cdp_session(page)
     with _next_page(page):
         for event, fingers in (("touchStart", down), ("touchMove", up), ("touchEnd", ())):

@@ -11,7 +11,7 @@ MODULES = [f"/ui/scripts/{name}" for name in SCRIPTS]
 
 
 @pytest.mark.parametrize("path", ["/ui/style.css", "/ui/icon.svg", *MODULES])
-def test_a_file_is_sent_only_if_the_browser_has_another(api: Api, path: str) -> None:
+def test_static_file_returns_304_if_the_browser_has_its_etag(api: Api, path: str) -> None:
     first = api.client.get(path, headers={"If-None-Match": '"older"'})
     again = api.client.get(path, headers={"If-None-Match": f"W/{first.headers['etag']}"})
     assert (first.status_code, again.status_code, again.content) == (200, 304, b"")
@@ -22,5 +22,5 @@ def test_a_page_loads_every_script_as_a_module(api: Api) -> None:
 
 
 @pytest.mark.parametrize("file", ["none.js", "base.css", "..%2Fframe.py"])
-def test_no_other_file_is_a_script(api: Api, file: str) -> None:
+def test_scripts_route_returns_404_for_any_other_file(api: Api, file: str) -> None:
     assert api.client.get(f"/ui/scripts/{file}").status_code == 404

@@ -18,7 +18,7 @@ from ganger.domain.kube.times import SECOND, parse_rfc3339
         pytest.param("2026-05-20T00:00:00Z", "Feb 2026, Mar 2026, Apr 2026, May 2026", id="months"),
     ],
 )
-def test_labels_are_round_times(end: str, labels: str) -> None:
+def test_tick_labels_fall_on_round_seconds_hours_days_or_months(end: str, labels: str) -> None:
     found = time_ticks(parse_rfc3339("2026-01-14T22:00:00Z"), parse_rfc3339(end))
     assert ", ".join(each.label for each in found) == labels
 

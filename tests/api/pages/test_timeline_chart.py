@@ -50,7 +50,7 @@ def _text(api: Api, path: str) -> str:
 
 @pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("path", ["/ui", GANG])
-def test_each_column_leads_to_its_moment_which_is_marked_there(waited: Api, path: str) -> None:
+def test_chart_column_links_to_its_time_and_is_highlighted_there(waited: Api, path: str) -> None:
     columns, _ = _links(waited, path)
 
     assert len(columns) > 10
@@ -63,7 +63,7 @@ def test_each_column_leads_to_its_moment_which_is_marked_there(waited: Api, path
         assert shown.text == column.text
 
 
-def test_attempts_of_a_gang_are_links_one_after_the_other(waited: Api) -> None:
+def test_gang_attempts_are_chained_by_previous_and_next_links(waited: Api) -> None:
     _, attempts = _links(waited, GANG)
 
     assert [each.text.rpartition(" ")[2] for each in attempts] == ["unschedulable", "scheduled"]
@@ -74,7 +74,7 @@ def test_attempts_of_a_gang_are_links_one_after_the_other(waited: Api) -> None:
     assert 'rel="next"' not in last
 
 
-def test_a_long_queue_is_drawn_whole_above_what_nodes_have(api: Api) -> None:
+def test_demand_above_capacity_is_drawn_in_full_at_a_smaller_scale(api: Api) -> None:
     api.post(NODES, node("n1", gpu=8))
     for name, gpus in (("runs", 4), ("a", 24), ("b", 20)):
         api.clock.advance_to(api.clock.now() + 60 * SECOND)
@@ -91,7 +91,7 @@ def test_an_empty_cluster_has_no_chart(api: Api) -> None:
     assert _links(api, "/ui") == ([], [])
 
 
-def test_a_log_of_one_moment_has_its_amounts_and_no_chart(api: Api) -> None:
+def test_log_with_a_single_timestamp_shows_usage_but_no_chart(api: Api) -> None:
     api.post(NODES, node("n1", cpu="4"))
 
     assert _links(api, "/ui") == ([], [])
@@ -141,7 +141,7 @@ def test_the_window_and_the_resource_stay_when_the_moment_changes(waited: Api) -
 @pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("path", ["/ui", GANG])
 @pytest.mark.parametrize("apart", [SECOND // 10, 600 * SECOND], ids=["under a second", "minutes"])
-def test_a_log_that_ended_long_ago_shows_each_change(api: Api, path: str, apart: int) -> None:
+def test_chart_of_a_log_that_ended_long_ago_still_shows_each_change(api: Api, path: str, apart: int) -> None:
     api.post(NODES, node("n1", gpu=8))
     for name, gpus in (("first", 4), ("g", 8)):
         api.clock.advance_to(api.clock.now() + apart)
@@ -169,5 +169,5 @@ def test_a_log_that_ended_long_ago_shows_each_change(api: Api, path: str, apart:
         ("from=9999-01-01T00:00:00Z&at=1", "is before the time of the chart"),
     ],
 )
-def test_a_choice_that_shows_nothing_says_why(waited: Api, query: str, said: str) -> None:
+def test_invalid_chart_window_or_resource_gets_an_explanation(waited: Api, query: str, said: str) -> None:
     assert said in unescape(_text(waited, f"/ui?{query}"))

@@ -1,4 +1,4 @@
-"""What a tenant reads of the stages of its jobs, and that this tells nothing of another tenant."""
+"""A tenant gets the findings about its own jobs, and they reveal nothing of another tenant."""
 
 import json
 import re
@@ -27,7 +27,7 @@ def _serve(api, tmp_path, objects, namespace):
         assert write_sources_to_log(api.served.cluster, api.clock, [source]) == []
 
 
-def _of_another_tenant(objects, namespace):
+def _other_tenant_copy(objects, namespace):
     """The objects of `namespace` once more, with other names and uids."""
     text = json.dumps([each for each in objects if each["metadata"].get("namespace") == namespace])
     text = re.sub(
@@ -37,9 +37,9 @@ def _of_another_tenant(objects, namespace):
 
 
 @pytest.mark.parametrize("name", sample(list(CASES), every=28))
-def test_a_tenant_reads_its_cause_and_nothing_of_the_other_tenant(api, tmp_path, name):
+def test_tenant_gets_its_own_findings_without_names_of_other_tenants(api, tmp_path, name):
     (job, _, namespace), objects = CASES[name]["ask"], report(name)
-    _serve(api, tmp_path, [*objects, *_of_another_tenant(objects, namespace)], namespace)
+    _serve(api, tmp_path, [*objects, *_other_tenant_copy(objects, namespace)], namespace)
     path = f"/namespaces/{namespace}/{job.replace('/', 's/')}"
     urls = (f"{BOOK}{path}/why", f"{BOOK}{path}/why?at={api.served.cluster.position}", f"/ui{path}")
     for url in (*urls, f"{BOOK}/log?limit=1000", f"{BOOK}/queue", "/ui", "/ui/find?object=tun"):
@@ -63,7 +63,7 @@ def test_a_tenant_reads_its_cause_and_nothing_of_the_other_tenant(api, tmp_path,
         assert "Would help" in Page(page).text
 
 
-def test_the_configuration_of_a_webhook_is_only_for_those_who_see_all(api, tmp_path):
+def test_webhook_configuration_in_the_log_is_visible_only_to_admins(api, tmp_path):
     webhook = {
         "name": "zzhook.example.com",
         "clientConfig": {"service": {"namespace": "zzteam", "name": "zzs"}},
@@ -96,5 +96,5 @@ def test_the_configuration_of_a_webhook_is_only_for_those_who_see_all(api, tmp_p
         "Failed to schedule pod, incompatible with nodepool, no instance type satisfied resources",
     ],
 )
-def test_the_fixed_words_of_a_message_are_common(message):
+def test_words_of_standard_kubernetes_messages_are_never_redacted(message):
     assert [word for word in WORD.findall(message) if not is_common_word(word)] == []

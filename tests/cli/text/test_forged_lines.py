@@ -36,7 +36,7 @@ def saved(tmp_path):
         "history pod/p -o json",
     ],
 )
-def test_a_message_stays_a_message(ganger, saved, command):
+def test_cluster_message_cannot_inject_lines_or_control_characters(ganger, saved, command):
     ganger("log", "import", saved)
     out = ganger(*command.split()).out
     assert "no room" in out
@@ -44,14 +44,14 @@ def test_a_message_stays_a_message(ganger, saved, command):
     assert not any(line.lstrip().startswith("forged") for line in out.splitlines())
 
 
-def test_further_lines_of_a_note_are_marked(capsys):
+def test_continuation_lines_of_a_note_get_a_bar_prefix(capsys):
     print_note("a\nerror: b\u202e")
     assert capsys.readouterr().err == "a\n  | error: b\ufffd\n"
 
 
 @pytest.mark.parametrize("output", ["json", "yaml"])
 @pytest.mark.parametrize("text", [MESSAGE, "\\\u202e", "a\u2028b", "y", "N", "1e3", "0o17", "12e4567"])
-def test_what_is_printed_is_read_back(output, text):
+def test_json_and_yaml_output_escapes_unsafe_text_and_round_trips(output, text):
     printed = format_json_or_yaml({text: text}, output)
     assert not set(UNSAFE) & set(printed)
     assert read_documents(printed, "f")[0].value == yaml.safe_load(printed) == {text: text}

@@ -14,7 +14,7 @@ ATTEMPT = LoggedAttempt(
 )
 
 
-def test_a_decision_that_was_overtaken_says_by_what() -> None:
+def test_replay_names_the_event_that_a_stale_decision_conflicts_with() -> None:
     late = build_divergence(7, b'{"a":1}', None, ATTEMPT, overtaken=6)
     result = ReplayResult(same=False, events=6, attempts=1, head_hash="", divergence=late)
     assert result_lines(result)[1:] == [
@@ -28,7 +28,7 @@ def test_a_decision_that_was_overtaken_says_by_what() -> None:
     ]
 
 
-def test_both_sides_of_a_difference_and_a_bad_snapshot(golden: Golden) -> None:
+def test_replay_prints_both_sides_of_a_divergence_and_bad_snapshots(golden: Golden) -> None:
     recorded = b'{"entity":"PodGroup/team/train","outcome":"scheduled","shapes":[]}'
     decided = (
         b'{"entity":"PodGroup/team/train","outcome":"unschedulable",'

@@ -41,8 +41,8 @@ def lines(*findings, level=1, screen=PIPE, **fields):
     return render_why(as_from_a_server, level=level, screen=screen).plain.splitlines()
 
 
-def ours(*findings, **fields):
-    """Without the details, and without the line that names them."""
+def summary_lines(*findings, **fields):
+    """Return the lines before the details, without the `More` line."""
     every = [*lines(*findings, **fields), ""]
     return [each for each in every[: every.index("")] if not each.startswith("  More ")]
 
@@ -92,13 +92,13 @@ def test_the_causes_come_first_then_one_quote_then_the_remedies_of_level_1():
         ("ganger", False, "ganger; ganger disagrees"),
     ],
 )
-def test_ganger_does_not_agree_with_itself(name, agrees, said_by):
+def test_ganger_agrees_is_omitted_if_ganger_is_the_scheduler(name, agrees, said_by):
     scheduler = SchedulerVerdict(name=name, reason="", message="no nodes", since="")
     told = lines(finding(Effect.BLOCKS, "it does not fit"), scheduler=scheduler, agrees=agrees)
     assert f"  Said by      {said_by}" in told
 
 
-def test_no_level_has_a_message_twice():
+def test_level_2_prints_a_quoted_message_only_once():
     scheduler = SchedulerVerdict(name="other", reason="", message=SAID.message, since="")
     assert "\n".join(lines(QUOTA, scheduler=scheduler, level=2)).count(SAID.message) == 1
 
@@ -112,33 +112,33 @@ def test_no_level_has_a_message_twice():
         ({"plugin_error": "it is missing"}, "not known: it is missing"),
     ],
 )
-def test_it_says_what_is_known_of_help(fields, expected):
-    assert ours(QUOTA, **fields)[-1] == f"  Would help   {expected}"
+def test_would_help_line_marks_missing_untested_and_insufficient_remedies(fields, expected):
+    assert summary_lines(QUOTA, **fields)[-1] == f"  Would help   {expected}"
 
 
-def test_how_to_save_what_was_not_read_is_on_level_2():
+def test_advice_to_save_unread_kinds_appears_only_on_level_2():
     unread = finding(Effect.UNKNOWN, "LimitRanges were not read", "save them", code="creation.notRead")
-    assert ours(QUOTA, unread)[4] == "  Not checked  LimitRanges were not read"  # below the cause
-    assert "  Not checked  LimitRanges were not read: save them" in ours(QUOTA, unread, level=2)
+    assert summary_lines(QUOTA, unread)[4] == "  Not checked  LimitRanges were not read"  # below the cause
+    assert "  Not checked  LimitRanges were not read: save them" in summary_lines(QUOTA, unread, level=2)
 
 
-def test_a_job_that_has_succeeded_or_is_deleted_says_so_once():
+def test_succeeded_job_gets_an_ended_line_and_deleted_job_a_plain_headline():
     done = finding(Effect.CLEARED, "it has succeeded", "it wants no Pods", topic=Topic.SUCCEEDED)
     assert lines(done, started=True)[2] == "  Ended        it has succeeded: it wants no Pods"
     gone = finding(Effect.BLOCKS, "it is deleted", "it went at noon", code="controller.deleted")
     assert lines(gone, verdict=VerdictKind.DELETED)[0] == "Job team/train is deleted"
 
 
-def test_a_start_that_only_pods_show_is_marked():
+def test_started_job_of_unknown_size_gets_a_not_checked_line():
     unknown = finding(Effect.UNKNOWN, "its size is not known", topic=Topic.NOTE)
     assert lines(unknown, started=True)[2].startswith("  Not checked  its size is not known")
 
 
-def test_a_clause_with_a_colon_goes_on_in_the_next():
+def test_clause_ending_in_a_colon_joins_the_next_without_a_semicolon():
     assert finding(Effect.BLOCKS, "no", "in use:", "4 by a", "more").text == "no: in use: 4 by a; more"
 
 
-def test_a_job_that_has_started_takes_two_lines():
+def test_answer_for_a_started_job_has_only_headline_and_pod_counts():
     unknown = finding(Effect.UNKNOWN, "ResourceQuotas were not read")
     assert lines(unknown, started=True, verdict=VerdictKind.SCHEDULED) == [
         "Job team/train has started",
@@ -186,12 +186,12 @@ def test_an_answer_has_18_lines_at_most_and_level_2_cuts_nothing(
     left_out = len({each.change for each in remedies}) - " ".join(" ".join(short).split()).count("(tested)")
     assert ("nothing was found" in " ".join(short)) == (not remedies)
     assert (f"--level 2 shows {left_out} more change" in short[-1]) == bool(left_out)
-    whole = "".join(ours(*findings, level=2, **fields)).replace(" ", "")
+    whole = "".join(summary_lines(*findings, level=2, **fields)).replace(" ", "")
     texts = (*(each.change for each in remedies), *(clause for each in findings for clause in each.clauses))
     assert all(text.replace(" ", "") in whole for text in texts)
 
 
-def test_what_is_fine_goes_before_a_cause_is_cut():
+def test_long_answer_drops_passed_checks_before_cutting_a_cause():
     room = finding(Effect.CLEARED, "there is room on the nodes", code="scheduling.room")
 
     def told(count):

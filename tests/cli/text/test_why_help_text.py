@@ -1,4 +1,4 @@
-"""What `why` prints of what would help, held against golden files."""
+"""What `why` prints of what would help, compared with golden files."""
 
 from collections.abc import Callable, Iterator
 
@@ -49,14 +49,16 @@ def mismatched(live: Live) -> None:
 
 
 @pytest.mark.parametrize("make", [crowded, incomplete, mismatched], ids=lambda make: make.__name__)
-def test_what_would_help(store: Store, golden: Golden, make: Callable[[Live], None]) -> None:
+def test_why_prints_remedies_as_in_the_golden_files(
+    store: Store, golden: Golden, make: Callable[[Live], None]
+) -> None:
     live = Live(store, make.__name__)
     make(live)
     told = why(live.cluster, kind_named("podgroup"), "default/trainer", budget=SearchBudget())
     golden(f"why-help-{make.__name__}", f"{render_why(told).plain}\n")
 
 
-def test_a_search_that_was_cut_off_says_so(store: Store, golden: Golden) -> None:
+def test_why_reports_that_the_remedy_search_ran_out_of_budget(store: Store, golden: Golden) -> None:
     live = Live(store, "cut off")
     crowded(live)
     told = why(live.cluster, kind_named("podgroup"), "default/trainer", budget=SearchBudget(6))

@@ -1,4 +1,4 @@
-"""What `why` and `history` print, held against golden files (`pytest --rewrite-golden` writes them)."""
+"""What `why` and `history` print, compared with golden files (`pytest --rewrite-golden` writes them)."""
 
 from collections.abc import Callable, Iterator
 from io import StringIO
@@ -44,7 +44,7 @@ def shared_sqlite(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Store]:
 
 
 def plain(told: RenderableType) -> str:
-    """What is printed where nobody watches."""
+    """Return the text that is printed without a terminal."""
     out = StringIO()
     Console(file=out, highlight=False, soft_wrap=True, markup=False, no_color=True).print(told)
     return out.getvalue()
@@ -92,7 +92,7 @@ def no_group(live: Live) -> None:
     live.apply(*gang(2)).settle()
 
 
-def in_line(live: Live) -> None:
+def queued(live: Live) -> None:
     """Not tried yet, behind others."""
     live.apply(
         *(group(f"early-{index}", 1) for index in range(7)),
@@ -153,8 +153,8 @@ def overtaken(live: Live) -> None:
         pytest.param("why-too-few", too_few, GANG, 1, id="members missing"),
         pytest.param("why-gated", gated, GANG, 1, id="gated"),
         pytest.param("why-no-group", no_group, "Pod/default/trainer-1", 1, id="group missing"),
-        pytest.param("why-in-line", in_line, GANG, 1, id="in line"),
-        pytest.param("why-in-line-level-0", in_line, GANG, 0, id="in line, in short"),
+        pytest.param("why-in-line", queued, GANG, 1, id="in line"),
+        pytest.param("why-in-line-level-0", queued, GANG, 0, id="in line, in short"),
         pytest.param("why-deleted-pod", deleted, "Pod/default/trainer-0", 1, id="a deleted Pod"),
         pytest.param("why-deleted-group", deleted_group, GANG, 1, id="a deleted group"),
         pytest.param("why-single-pod", single, "Pod/default/web", 1, id="a single Pod"),
@@ -162,7 +162,7 @@ def overtaken(live: Live) -> None:
         pytest.param("why-node", rejected, "Node/gpu-005", 1, id="a node"),
     ],
 )
-def test_why(
+def test_why_matches_golden_text_for_gangs_pods_and_nodes(
     live: Live, golden: Golden, name: str, prepare: Callable[[Live], None], subject: str, level: int
 ) -> None:
     prepare(live)
@@ -181,14 +181,14 @@ def test_why(
         pytest.param("history-node", deleted, "Node/gpu-000", False, id="a node"),
     ],
 )
-def test_history(
+def test_history_matches_golden_text_for_groups_pods_and_nodes(
     live: Live, golden: Golden, name: str, prepare: Callable[[Live], None], subject: str, wide: bool
 ) -> None:
     prepare(live)
     golden(name, plain(render_history(live.history(subject), wide=wide)))
 
 
-def test_colour_is_on_top_of_the_same_text(live: Live) -> None:
+def test_why_colours_the_verdict_only_on_a_terminal(live: Live) -> None:
     rejected(live)
     told = render_why(live.why(GANG))
     out = StringIO()
@@ -200,7 +200,7 @@ def test_colour_is_on_top_of_the_same_text(live: Live) -> None:
 
 
 @pytest.mark.parametrize("path", sorted(FOLDER.glob("*.txt")), ids=lambda path: path.stem)
-def test_golden_texts_are_clean(path: Path) -> None:
+def test_golden_files_have_no_trailing_spaces_or_double_blank_lines(path: Path) -> None:
     lines = path.read_text(encoding="utf-8").split("\n")
     assert [line for line in lines if line != line.rstrip()] == []
     assert all(lines[index] or lines[index + 1] for index in range(len(lines) - 2))
@@ -216,7 +216,7 @@ def test_golden_texts_are_clean(path: Path) -> None:
         pytest.param(1000, "a0, a1, a2, a3 and 996 more", id="a thousand"),
     ],
 )
-def test_long_lists_are_cut(count: int, expected: str) -> None:
+def test_lists_of_more_than_five_names_end_in_and_n_more(count: int, expected: str) -> None:
     assert join_truncated(f"a{index}" for index in range(count)) == expected
 
 

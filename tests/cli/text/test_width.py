@@ -50,7 +50,7 @@ def at_width(ganger, monkeypatch):
 
 
 @pytest.mark.parametrize("name", sample(SAVED, every=16))
-def test_the_answers_about_a_saved_cluster_fit(at_width, folder, name):
+def test_why_output_for_saved_clusters_fits_the_screen(at_width, folder, name):
     (folder / "c.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": SAVED[name]}))
     listed = at_width(60, "why", "-A", "-f", "c.json")
     for each in json.loads(at_width(9999, "why", "-A", "-f", "c.json", "-o", "json"))["items"][:1]:
@@ -79,13 +79,13 @@ def test_the_answers_about_a_saved_cluster_fit(at_width, folder, name):
     ],
     ids=lambda command: command.partition("/")[0],
 )
-def test_the_tables_of_a_file_fit(at_width, command, width):
+def test_queue_quota_report_whatif_and_plan_fit_narrow_screens(at_width, command, width):
     assert at_width(width, *command.split())
 
 
 @pytest.mark.usefixtures("book")
 @pytest.mark.parametrize("width", [40, 60, 80])
-def test_what_is_told_of_a_store_fits(at_width, width):
+def test_output_of_store_commands_fits_narrow_screens(at_width, width):
     for command in (
         "get pods -A",
         "get nodes -o wide",
@@ -103,7 +103,7 @@ def test_what_is_told_of_a_store_fits(at_width, width):
 
 
 @pytest.mark.parametrize("command", [f"queue {INCIDENT}", f"report {LENT}"], ids=["queue", "report"])
-def test_a_table_names_the_columns_that_it_lacks_and_a_pipe_gets_all(ganger, at_width, command):
+def test_narrow_table_names_its_omitted_columns_and_a_pipe_gets_all(ganger, at_width, command):
     def headers(text):
         return re.split(r"  +", text.splitlines()[0])
 
@@ -114,7 +114,7 @@ def test_a_table_names_the_columns_that_it_lacks_and_a_pipe_gets_all(ganger, at_
     assert headers(at_width(int(needed), *command.split())) == every
 
 
-def test_a_pipe_gets_a_quote_on_one_line_and_the_rest_in_100_columns(ganger):
+def test_piped_output_wraps_at_100_columns_except_quoted_messages(ganger):
     out = ganger("why", "llm", "-f", f"{EXAMPLES}/clusters/native.json").out
     (quote,) = too_long(out, 100)
     assert quote.strip().startswith("pod group is unschedulable")
@@ -134,7 +134,9 @@ def test_a_pipe_gets_a_quote_on_one_line_and_the_rest_in_100_columns(ganger):
     ],
     ids=lambda value: str(value)[:8],
 )
-def test_the_width_is_that_of_columns_else_of_the_terminal(monkeypatch, columns, terminal, expected):
+def test_width_comes_from_the_columns_variable_else_from_the_terminal(
+    monkeypatch, columns, terminal, expected
+):
     monkeypatch.setenv("COLUMNS", columns)
     other_end, own_end = os.pipe() if terminal is None else pty.openpty()
     with os.fdopen(other_end), os.fdopen(own_end, "w") as stream:
@@ -143,7 +145,7 @@ def test_the_width_is_that_of_columns_else_of_the_terminal(monkeypatch, columns,
         assert current_screen(stream) == expected
 
 
-def test_a_command_in_a_sentence_is_not_broken():
+def test_wrapping_never_splits_a_backticked_command():
     sentence = "save them with `kubectl get limitranges -A -o yaml`, and give that file"
     assert wrap_lines(sentence, 40) == [
         "save them with",
@@ -158,11 +160,11 @@ def test_a_command_in_a_sentence_is_not_broken():
     assert truncate_line(sentence, 40) == "save them with …"
 
 
-def test_no_line_turns_not_tested_into_tested():
+def test_wrapping_never_splits_the_not_tested_marker():
     assert wrap_lines("add a node (not tested)", 16) == ["add a node", "(not tested)"]
 
 
-def test_a_wrapped_note_keeps_the_mark_of_a_further_line(capsys, monkeypatch):
+def test_wrapped_continuation_lines_of_a_note_all_get_the_bar_prefix(capsys, monkeypatch):
     monkeypatch.setenv("COLUMNS", "40")
     print_note("a\n" + "error: b " * 9)
     _, *further = capsys.readouterr().err.splitlines()
@@ -176,7 +178,7 @@ CELLS = st.lists(
 
 
 @given(st.text("<>~", min_size=1, max_size=5), st.integers(40, 130), st.booleans(), st.data())
-def test_any_table_fits_and_loses_nothing(align, width, is_listing, data):
+def test_any_table_fits_the_width_without_losing_text(align, width, is_listing, data):
     rows = data.draw(st.lists(st.tuples(*[CELLS] * len(align)), min_size=1, max_size=3))
     page, headers = TextLines(Screen(width)), [f"H{at}" for at in range(len(align))]
     (add_listing if is_listing else add_table)(page, headers, rows, align=align)

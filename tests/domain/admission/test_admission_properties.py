@@ -1,4 +1,4 @@
-"""What holds for every manifest: it is taken or refused, and what is taken means the same again."""
+"""Every manifest is admitted or refused, and applying an admitted one again changes nothing."""
 
 import copy
 from decimal import Decimal
@@ -92,7 +92,7 @@ def places(value: Any) -> list[tuple[Any, Any]]:
 
 
 @st.composite
-def spoiled(draw: st.DrawFn) -> tuple[Manifest, Manifest]:
+def mutated_manifests(draw: st.DrawFn) -> tuple[Manifest, Manifest]:
     """A manifest, and the same with a few of its parts replaced, removed or put beside others."""
     manifest = draw(st.sampled_from(MANIFESTS))
     changed = copy.deepcopy(manifest)
@@ -106,8 +106,8 @@ def spoiled(draw: st.DrawFn) -> tuple[Manifest, Manifest]:
     return manifest, changed
 
 
-@given(spoiled())
-def test_any_manifest_is_taken_or_refused(pair: tuple[Manifest, Manifest]) -> None:
+@given(mutated_manifests())
+def test_any_mutated_manifest_is_refused_or_admitted_idempotently(pair: tuple[Manifest, Manifest]) -> None:
     manifest, changed = pair
     for world in (Objects(), Objects(a_class("gold", 100)), Objects(a_class("gold", 100), manifest)):
         try:
@@ -125,7 +125,7 @@ names = st.sampled_from(["cpu", "memory", "ephemeral-storage"])
 
 
 @given(requests=st.dictionaries(names, amounts), limits=st.dictionaries(names, amounts))
-def test_amounts_that_are_taken_are_canonical_and_requests_complete(requests: Any, limits: Any) -> None:
+def test_admitted_quantities_are_canonical_and_requests_default_to_limits(requests: Any, limits: Any) -> None:
     resources = {"requests": requests, "limits": limits}
     pod = a_pod(containers=[{"name": "main", "image": "app", "resources": resources}])
     try:

@@ -15,7 +15,7 @@ CLAIM = "PersistentVolumeClaim"
 
 
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: f"{row['kind']} {row['faults'][0].partition(':')[0]}")
-def test_faults(row: dict[str, Any]) -> None:
+def test_invalid_volume_and_device_objects_give_the_expected_errors(row: dict[str, Any]) -> None:
     world = Objects(example(row["kind"])) if "update" in row else Objects()
     with pytest.raises(Invalid) as refused:
         world.apply(example(row["kind"], row.get("update") or row["create"]))
@@ -28,7 +28,7 @@ def test_a_second_apply_changes_nothing_and_has_no_warning(manifest: Manifest) -
     assert (again.change, again.warnings) == ("unchanged", ())
 
 
-def test_a_request_is_for_one_device_by_default() -> None:
+def test_resource_claim_request_defaults_to_exactly_one_device() -> None:
     (request,) = Objects().create(example("ResourceClaim")).object["spec"]["devices"]["requests"]
     assert request["exactly"] == {
         "deviceClassName": "gpu",
@@ -50,7 +50,9 @@ def test_a_request_is_for_one_device_by_default() -> None:
         ),
     ],
 )
-def test_the_default_class(changes: Manifest, expected: str | None) -> None:
+def test_pvc_without_a_class_gets_the_newest_default_storage_class(
+    changes: Manifest, expected: str | None
+) -> None:
     world = Objects(example("StorageClass", {"metadata.annotations": None}))
     for name, year in (("a", 2001), ("c", 2002), ("b", 2002)):
         created = f"{year}-01-01T00:00:00Z"
@@ -73,13 +75,15 @@ def test_a_label_of_the_namespace_allows_admin_access() -> None:
         ("ResourceClaim", {"metadata.finalizers": ["resource.kubernetes.io/delete-protection"]}),
     ],
 )
-def test_apply_keeps_what_controllers_wrote_and_an_update_removes_it(kind: str, written: Manifest) -> None:
+def test_apply_preserves_controller_written_fields_and_update_removes_them(
+    kind: str, written: Manifest
+) -> None:
     world = Objects(example(kind, written))
     assert world.apply(example(kind)).change == "unchanged"
     assert world.update(example(kind)).change == "configured"
 
 
-def test_a_bound_claim_can_grow_and_keeps_its_volume() -> None:
+def test_bound_pvc_can_grow_but_not_shrink_or_change_its_volume() -> None:
     status = {"phase": "Bound", "capacity": {"storage": "10Gi"}}
     world = Objects(example(CLAIM), example(CLAIM, {"spec.volumeName": "v", "status": status}))
     grown = world.apply(example(CLAIM, {"spec.resources.requests.storage": "1Ti"}))
@@ -91,6 +95,6 @@ def test_a_bound_claim_can_grow_and_keeps_its_volume() -> None:
 
 
 @pytest.mark.parametrize("version", ["1.100.0-007a+007", f"{2**64}.0.0-{2**64}"])
-def test_a_version_may_have_numbers_of_any_size(version: str) -> None:
+def test_device_version_attribute_accepts_arbitrarily_large_numbers(version: str) -> None:
     made = example("ResourceSlice", {"spec.devices.0.attributes": {"a": {"version": version}}})
     assert Objects().create(made).change == "created"

@@ -79,7 +79,9 @@ def args(plugin: str, text: str) -> str:
         pytest.param("profiles: null\nganger: null", SchedulerConfigured(), id="null is as absent"),
     ],
 )
-def test_what_a_document_configures(text: str, expected: SchedulerConfigured) -> None:
+def test_config_document_sets_backoff_retry_and_scheduler_names(
+    text: str, expected: SchedulerConfigured
+) -> None:
     assert configured(text) == expected
 
 
@@ -139,7 +141,7 @@ NO_POINTS = dict.fromkeys(Weights.__struct_fields__, 0)
         pytest.param("bind: {enabled: [{name: DefaultBinder}]}", Profile(), id="what is always on"),
     ],
 )
-def test_which_plugins_are_on(text: str, expected: Profile) -> None:
+def test_enabled_and_disabled_plugins_set_profile_filters_and_weights(text: str, expected: Profile) -> None:
     assert profile(f"plugins: {{{text}}}") == expected
 
 
@@ -193,7 +195,7 @@ def test_which_plugins_are_on(text: str, expected: Profile) -> None:
         ),
     ],
 )
-def test_what_arguments_mean(plugin: str, text: str, expected: Profile) -> None:
+def test_plugin_args_are_parsed_into_profile_settings(plugin: str, text: str, expected: Profile) -> None:
     assert configured(args(plugin, text)).profile_of("default-scheduler") == expected
 
 
@@ -245,14 +247,14 @@ def test_each_scheduler_has_its_profile() -> None:
         ),
     ],
 )
-def test_what_has_no_effect_is_told(text: str, note: str) -> None:
+def test_settings_without_effect_in_ganger_produce_a_note(text: str, note: str) -> None:
     assert read_configuration(document(text)).notes == (note,)
 
 
 # What is refused
 
 
-def refused() -> list[Any]:
+def invalid_cases() -> list[Any]:
     """The rows of `configuration_faults.yaml`, as documents with their faults."""
     (rows,) = read_documents(f"rows:\n{ROWS}", "configuration_faults.yaml")
     head = document("")
@@ -261,8 +263,8 @@ def refused() -> list[Any]:
     ]
 
 
-@pytest.mark.parametrize(("written", "expected"), refused())
-def test_every_fault_is_told(written: Manifest, expected: list[str]) -> None:
+@pytest.mark.parametrize(("written", "expected"), invalid_cases())
+def test_invalid_configuration_reports_all_its_field_errors(written: Manifest, expected: list[str]) -> None:
     with pytest.raises(Invalid) as refusal:
         read_configuration(written)
     assert [str(cause) for cause in refusal.value.causes] == expected
@@ -279,14 +281,14 @@ def test_every_fault_is_told(written: Manifest, expected: list[str]) -> None:
         ),
     ],
 )
-def test_faults_are_one_message(text: str, told: str) -> None:
+def test_validation_errors_are_joined_into_one_message(text: str, told: str) -> None:
     with pytest.raises(Invalid) as refusal:
         configured(text)
     assert str(refusal.value) == f"KubeSchedulerConfiguration is invalid: {told}"
 
 
 @pytest.mark.parametrize("version", ["v1", "kubescheduler.config.k8s.io/v1beta3"])
-def test_another_kind_is_refused(version: str) -> None:
+def test_configuration_with_another_api_version_is_refused(version: str) -> None:
     with pytest.raises(BadRequest) as refused:
         read_configuration({"apiVersion": version, "kind": "KubeSchedulerConfiguration"})
     assert str(refused.value) == (
@@ -304,7 +306,7 @@ FIELDS = (
 WORDS = ("NodeResourcesFit", "PodTopologySpread", "InterPodAffinity", "NodeAffinity", "*", "", "cpu", "List")
 
 
-def things() -> st.SearchStrategy[Any]:
+def json_values() -> st.SearchStrategy[Any]:
     """JSON made of the words of configurations."""
     leaves = st.none() | st.booleans() | st.integers() | st.floats() | st.sampled_from(WORDS)
     return st.recursive(
@@ -316,8 +318,8 @@ def things() -> st.SearchStrategy[Any]:
     )
 
 
-@given(st.dictionaries(st.sampled_from(FIELDS), things(), max_size=5))
-def test_whatever_is_written_is_taken_or_refused(written: Manifest) -> None:
+@given(st.dictionaries(st.sampled_from(FIELDS), json_values(), max_size=5))
+def test_arbitrary_configuration_is_rejected_as_invalid_or_round_trips(written: Manifest) -> None:
     try:
         read = read_configuration(document("") | written)
     except Invalid:
@@ -346,7 +348,7 @@ def configurations(draw: st.DrawFn) -> SchedulerConfigured:
 
 
 @given(configurations())
-def test_what_is_shown_is_read_as_the_same(config: SchedulerConfigured) -> None:
+def test_configuration_round_trips_through_manifest_and_log_event(config: SchedulerConfigured) -> None:
     shown = dump_configuration(config)
     read = read_configuration(shown)
     assert read.notes == ()
@@ -356,19 +358,19 @@ def test_what_is_shown_is_read_as_the_same(config: SchedulerConfigured) -> None:
 
 
 @pytest.mark.parametrize("factor", ["0", "0.1", "4.0", "999999.000001"])
-def test_a_hold_factor_is_exact(factor: str) -> None:
+def test_hold_factor_is_parsed_as_an_exact_fraction(factor: str) -> None:
     config = configured(f"ganger: {{policy: gpu, holdFactor: {factor}, gpuResources: [a.io/b, c]}}")
     assert config.gpu is not None
     assert (config.gpu.hold_factor, config.gpu.gpu_resources) == (Fraction(factor), ("a.io/b", "c"))
     assert read_configuration(dump_configuration(config)).config == config
 
 
-def test_the_default_spelt_out_takes_no_bytes() -> None:
+def test_explicit_default_configuration_encodes_as_an_empty_payload() -> None:
     spelt_out = dump_configuration(SchedulerConfigured())
     assert draft_event(read_configuration(spelt_out).config, actor="user").payload == b"{}"
 
 
-def test_bytes_hold_what_is_not_at_its_default() -> None:
+def test_event_payload_contains_only_non_default_settings() -> None:
     config = configured(
         "podMaxBackoffSeconds: 10\nprofiles: [{schedulerName: a, plugins: {filter: {disabled: [{name:"
         " NodeName}]}, score: {enabled: [{name: NodeAffinity, weight: 500}]}}}, {schedulerName: b}]"

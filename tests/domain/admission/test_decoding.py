@@ -1,4 +1,4 @@
-"""Decoding: kinds and versions, and what a value of the wrong type is told."""
+"""Decoding: kinds and versions, and the errors for values of the wrong type."""
 
 import re
 from decimal import Decimal
@@ -43,7 +43,7 @@ def test_no_two_kinds_share_a_name() -> None:
     assert len(names) == len(set(names))
 
 
-def test_an_unknown_name_is_said() -> None:
+def test_unknown_resource_type_raises_not_found() -> None:
     with pytest.raises(NotFound, match='the server doesn\'t have a resource type "deployment"'):
         kind_named("deployment")
 
@@ -67,7 +67,9 @@ def test_an_unknown_name_is_said() -> None:
         (1, "Pod", "apiVersion: Required value: an object says its apiVersion and kind"),
     ],
 )
-def test_an_unknown_kind_or_version_is_said(api_version: Any, kind: Any, complaint: str) -> None:
+def test_unknown_or_missing_kind_or_version_raises_bad_request(
+    api_version: Any, kind: Any, complaint: str
+) -> None:
     with pytest.raises(BadRequest) as refused:
         kind_of({"apiVersion": api_version, "kind": kind})
     assert str(refused.value).startswith(complaint)
@@ -158,7 +160,9 @@ def containers(**fields: Any) -> Manifest:
         (a_node(spec={"taints": [{"key": []}]}), "array", "Taint.spec.taints.key", "string"),
     ],
 )
-def test_a_wrong_type_is_told_as_go_tells_it(manifest: Manifest, value: str, field: str, wanted: str) -> None:
+def test_wrong_field_type_gives_gos_unmarshal_error_message(
+    manifest: Manifest, value: str, field: str, wanted: str
+) -> None:
     version = manifest["apiVersion"].rpartition("/")[2]
     kind = manifest["kind"]
     with pytest.raises(BadRequest) as refused:
@@ -177,12 +181,12 @@ def test_a_wrong_type_is_told_as_go_tells_it(manifest: Manifest, value: str, fie
         (Decimal("1.5"), "number 1.5 into Go value of type int32"),
     ],
 )
-def test_what_is_no_number_or_text_is_told_so(amount: Any, complaint: str) -> None:
+def test_int_or_string_field_rejects_other_types(amount: Any, complaint: str) -> None:
     with pytest.raises(BadRequest, match=f"json: cannot unmarshal {re.escape(complaint)}$"):
         Objects().create({**BUDGET, "spec": {"minAvailable": amount}})
 
 
-def test_the_first_fault_of_the_document_is_told() -> None:
+def test_first_type_error_in_document_order_is_reported() -> None:
     with pytest.raises(BadRequest, match=r"PodSpec\.spec\.priority "):
         Objects().create(a_pod(priority="x", hostNetwork="x"))
     with pytest.raises(BadRequest, match=r"PodSpec\.spec\.hostNetwork "):
@@ -190,7 +194,7 @@ def test_the_first_fault_of_the_document_is_told() -> None:
 
 
 @pytest.mark.parametrize("amount", [True, [], {}, "1 000", "NaN"])
-def test_what_is_no_quantity_is_told_so(amount: Any) -> None:
+def test_invalid_quantity_is_rejected_with_the_kubernetes_message(amount: Any) -> None:
     with pytest.raises(BadRequest, match="quantities must match the regular expression"):
         Objects().create(containers(resources={"requests": {"cpu": amount}}))
 
@@ -202,7 +206,7 @@ def test_what_is_no_quantity_is_told_so(amount: Any) -> None:
         (5, "json: cannot unmarshal number into Go value of type string"),
     ],
 )
-def test_what_is_no_time_is_told_so(time: Any, complaint: str) -> None:
+def test_invalid_timestamp_is_rejected_with_gos_message(time: Any, complaint: str) -> None:
     pod = a_pod()
     pod["metadata"]["creationTimestamp"] = time
     with pytest.raises(BadRequest) as refused:
@@ -210,7 +214,7 @@ def test_what_is_no_time_is_told_so(time: Any, complaint: str) -> None:
     assert str(refused.value) == f'Pod in version "v1" cannot be handled as a Pod: {complaint}'
 
 
-def test_null_is_as_absent() -> None:
+def test_null_fields_are_dropped_and_null_map_values_become_empty() -> None:
     pod = a_pod(nodeName=None, tolerations=None, affinity=None, nodeSelector={"a": None})
     pod["metadata"] |= {"labels": {"role": None}, "creationTimestamp": None}
     stored = Objects().create(pod).object

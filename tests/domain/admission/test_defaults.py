@@ -66,7 +66,7 @@ def test_a_composite_has_the_same_defaults_and_no_finalizer() -> None:
     }
 
 
-def test_a_pod_gets_what_matters_for_scheduling() -> None:
+def test_pod_gets_default_scheduler_priority_restart_policy_and_phase() -> None:
     pod = stored(a_pod())
     assert pod["spec"] == {
         "containers": [{"name": "main", "image": "app"}],
@@ -91,7 +91,7 @@ def test_an_older_version_is_stored_as_the_newer_one(kind: str) -> None:
     assert stored(manifest)["apiVersion"] == "scheduling.k8s.io/v1beta1"
 
 
-def test_what_is_there_already_is_not_overwritten() -> None:
+def test_defaults_do_not_overwrite_explicit_values() -> None:
     spec = {"schedulerName": "mine", "terminationGracePeriodSeconds": 0, "restartPolicy": "Never"}
     assert spec_of(a_pod(**spec)).items() >= spec.items()
     finalizers = ["example.com/mine"]
@@ -134,7 +134,7 @@ def test_pod_level_requests_default_to_limits(pod_level: Manifest, expected: Man
     assert spec["resources"].get("requests") == expected
 
 
-def test_host_network_ports_are_host_ports() -> None:
+def test_host_port_defaults_to_container_port_with_host_network() -> None:
     ports = [{"containerPort": 80}, {"containerPort": 53, "hostPort": 53, "protocol": "UDP"}]
     container = {"name": "main", "image": "app", "ports": ports}
     spec = spec_of(a_pod(hostNetwork=True, containers=[container]))
@@ -181,26 +181,26 @@ def test_amounts_are_stored_canonically(written: Any, canonical: str) -> None:
         pytest.param({"capacity": {"cpu": "4"}, "allocatable": {"cpu": "3"}}, {"cpu": "3"}, id="its own"),
     ],
 )
-def test_what_a_node_can_give(status: Manifest | None, allocatable: Manifest) -> None:
+def test_node_allocatable_defaults_to_capacity(status: Manifest | None, allocatable: Manifest) -> None:
     node = a_node() if status is None else a_node(status=status)
     assert stored(node)["status"]["allocatable"] == allocatable
 
 
 @pytest.mark.parametrize("manifest", [a_pod(), a_group(), a_composite()], ids=["pod", "group", "composite"])
 class TestPriority:
-    def test_comes_from_the_class(self, manifest: Manifest) -> None:
+    def test_priority_comes_from_the_priority_class(self, manifest: Manifest) -> None:
         spec = spec_of(self.of(manifest, priorityClassName="gold"), GOLD)
         assert (spec["priority"], spec["preemptionPolicy"]) == (100, "PreemptLowerPriority")
 
-    def test_policy_comes_from_the_class_too(self, manifest: Manifest) -> None:
+    def test_preemption_policy_comes_from_the_priority_class(self, manifest: Manifest) -> None:
         spec = spec_of(self.of(manifest, priorityClassName="polite"), POLITE)
         assert (spec["priority"], spec["preemptionPolicy"]) == (50, "Never")
 
-    def test_may_be_repeated(self, manifest: Manifest) -> None:
+    def test_explicit_priority_matching_the_class_is_accepted(self, manifest: Manifest) -> None:
         given = {"priorityClassName": "polite", "priority": 50, "preemptionPolicy": "Never"}
         assert spec_of(self.of(manifest, **given), POLITE).items() >= given.items()
 
-    def test_comes_from_the_global_default_without_a_class(self, manifest: Manifest) -> None:
+    def test_priority_comes_from_the_global_default_without_a_class(self, manifest: Manifest) -> None:
         spec = spec_of(manifest, a_class("usual", 10, globalDefault=True))
         assert (spec["priorityClassName"], spec["priority"]) == ("usual", 10)
 
@@ -214,7 +214,9 @@ class TestPriority:
             {"priority": 7},
         ],
     )
-    def test_may_not_differ(self, manifest: Manifest, given: Manifest) -> None:
+    def test_priority_that_matches_no_named_class_is_forbidden(
+        self, manifest: Manifest, given: Manifest
+    ) -> None:
         with pytest.raises(Forbidden):
             Objects(GOLD, POLITE).create(self.of(manifest, **given))
 
@@ -223,14 +225,14 @@ class TestPriority:
         return {**manifest, "spec": {**manifest["spec"], **spec}}
 
 
-def test_of_two_global_defaults_the_lower_one_counts() -> None:
+def test_lower_of_two_global_default_priority_classes_is_used() -> None:
     world = Objects(a_class("high", 20), a_class("low", 10))
     for name in ("high", "low"):
         world.stored["PriorityClass", name]["globalDefault"] = True
     assert world.create(a_pod()).object["spec"]["priorityClassName"] == "low"
 
 
-def test_pods_may_have_the_classes_of_every_cluster_and_groups_may_not() -> None:
+def test_system_priority_classes_are_allowed_for_pods_but_not_podgroups() -> None:
     assert spec_of(a_pod(priorityClassName="system-node-critical"))["priority"] == 2_000_001_000
     with pytest.raises(Invalid) as refused:
         Objects().create(a_group(priorityClassName="system-node-critical"))
@@ -240,13 +242,13 @@ def test_pods_may_have_the_classes_of_every_cluster_and_groups_may_not() -> None
     )
 
 
-def test_the_classes_of_every_cluster_can_be_stored_as_they_are() -> None:
+def test_system_priority_class_is_accepted_only_with_its_fixed_value() -> None:
     assert stored(a_class("system-cluster-critical", 2_000_000_000))["value"] == 2_000_000_000
     with pytest.raises(Invalid, match="value of system-cluster-critical PriorityClass must be 2000000000"):
         Objects().create(a_class("system-cluster-critical", 5))
 
 
-def test_the_namespace_is_that_of_the_manifest_or_the_request() -> None:
+def test_namespace_comes_from_manifest_or_request_and_must_not_conflict() -> None:
     elsewhere = a_pod()
     elsewhere["metadata"]["namespace"] = "team"
     assert Objects().create(elsewhere).key == "team/p"
@@ -256,7 +258,7 @@ def test_the_namespace_is_that_of_the_manifest_or_the_request() -> None:
         Objects().create(elsewhere, "default")
 
 
-def test_a_generated_name_follows_from_the_uid() -> None:
+def test_generate_name_is_deterministic_unique_and_refused_by_apply() -> None:
     pod = a_pod()
     pod["metadata"] = {"generateName": "worker-"}
     first, second = (Objects().create(pod).key for _ in range(2))
@@ -271,7 +273,7 @@ def test_a_generated_name_follows_from_the_uid() -> None:
         world.apply(pod)
 
 
-def test_what_was_observed_elsewhere_keeps_its_identity() -> None:
+def test_create_preserves_uid_and_creation_time_but_not_resource_version() -> None:
     pod = a_pod()
     pod["metadata"] |= {
         "uid": "mine",
@@ -289,24 +291,24 @@ class TestObservedDeletion:
         pod["metadata"] |= {"deletionTimestamp": BORN, "finalizers": finalizers}
         return pod
 
-    def test_of_a_pod_with_finalizers(self) -> None:
+    def test_deletion_timestamp_is_preserved_for_a_pod_with_finalizers(self) -> None:
         metadata = stored(self.pod(finalizers=["example.com/hold"]))["metadata"]
         assert (metadata["deletionTimestamp"], metadata["deletionGracePeriodSeconds"]) == (BORN, 0)
 
-    def test_of_a_pod_on_a_node(self) -> None:
+    def test_deletion_timestamp_is_preserved_for_a_bound_pod(self) -> None:
         metadata = stored(self.pod(nodeName="n1"))["metadata"]
         assert (metadata["deletionTimestamp"], metadata["deletionGracePeriodSeconds"]) == (BORN, 30)
 
-    def test_of_a_pod_that_nobody_would_end_does_not_count(self) -> None:
+    def test_deletion_timestamp_is_dropped_for_unbound_pod_without_finalizers(self) -> None:
         assert "deletionTimestamp" not in stored(self.pod())["metadata"]
 
-    def test_of_a_group_does_not_count(self) -> None:
+    def test_deletion_timestamp_is_dropped_for_a_podgroup(self) -> None:
         group = a_group()
         group["metadata"] |= {"deletionTimestamp": BORN, "deletionGracePeriodSeconds": 0}
         assert not stored(group)["metadata"].keys() & {"deletionTimestamp", "deletionGracePeriodSeconds"}
 
 
-def test_the_status_of_groups_is_ours() -> None:
+def test_podgroup_status_is_dropped_on_create() -> None:
     group = {
         **a_group(),
         "status": {"conditions": [{"type": "PodGroupInitiallyScheduled", "status": "True"}]},
@@ -321,13 +323,13 @@ class TestUnknownFields:
         pod["metadata"]["baz"] = "kept"
         return Objects().create(pod)
 
-    def test_are_kept_as_plain_data(self) -> None:
+    def test_unknown_fields_are_stored_as_plain_json_values(self) -> None:
         spec = self.admitted().object["spec"]
         assert spec["foo"] == {"n": 1.5, "whole": 2, "big": 1e30}
         assert [type(value) for value in spec["foo"].values()] == [float, int, float]
         assert spec["containers"][0]["bar"] == [True]
 
-    def test_are_warned_about(self) -> None:
+    def test_each_unknown_field_produces_a_warning(self) -> None:
         assert self.admitted().warnings == (
             'unknown field "metadata.baz"',
             'unknown field "spec.containers[0].bar"',
@@ -352,11 +354,13 @@ class TestUnknownFields:
         ),
     ],
 )
-def test_what_has_no_effect_is_said(manifest: Manifest, warning: str) -> None:
+def test_ignored_runtime_class_or_bad_run_seconds_produces_a_warning(
+    manifest: Manifest, warning: str
+) -> None:
     assert Objects().create(manifest).warnings == (warning,)
 
 
-def test_fields_that_are_known_but_not_used_are_silent() -> None:
+def test_known_but_unused_fields_produce_no_warning() -> None:
     container = {
         "name": "main",
         "image": "app",

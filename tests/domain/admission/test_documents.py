@@ -54,23 +54,23 @@ def values(text: str | bytes) -> list[Any]:
         ("[1, {a: b}]", [1, {"a": "b"}]),
     ],
 )
-def test_scalars(written: str, value: Any) -> None:
+def test_yaml_scalars_parse_to_the_expected_type_and_exact_value(written: str, value: Any) -> None:
     read = values(f"a: {written}")[0]["a"]
     assert read == value
     assert type(read) is type(value)
 
 
-def test_json_numbers_are_exact_too() -> None:
+def test_json_numbers_are_parsed_without_losing_precision() -> None:
     assert values('{"a": 0.1, "b": 1e3, "c": 9223372036854775808, "d": [1.50]}') == [
         {"a": Decimal("0.1"), "b": Decimal("1e3"), "c": 9223372036854775808, "d": [Decimal("1.50")]}
     ]
 
 
-def test_keys_are_texts() -> None:
+def test_yaml_mapping_keys_are_always_read_as_strings() -> None:
     assert values("1: a\ntrue: b\n0.5: c\nnull: d") == [{"1": "a", "true": "b", "0.5": "c", "null": "d"}]
 
 
-def test_documents_know_where_they_stood() -> None:
+def test_each_document_records_its_index_and_line_in_the_file() -> None:
     found = read_documents("# first\na: 1\n---\n---\n# empty\n---\n\nb: 2\n", "f.yaml")
     assert [(document.value, document.index, document.line) for document in found] == [
         ({"a": 1}, 1, 2),
@@ -80,11 +80,11 @@ def test_documents_know_where_they_stood() -> None:
 
 
 @pytest.mark.parametrize("text", ["", "\n", "---\n", "# nothing\n", b""])
-def test_nothing_is_no_object(text: str | bytes) -> None:
+def test_empty_or_comment_only_input_yields_no_documents(text: str | bytes) -> None:
     assert values(text) == []
 
 
-def test_lists_are_taken_apart() -> None:
+def test_nested_list_objects_are_flattened_into_their_items() -> None:
     text = """
 kind: List
 apiVersion: v1
@@ -99,7 +99,7 @@ items:
     ]
 
 
-def test_aliases_and_merges_are_unfolded() -> None:
+def test_yaml_aliases_and_merge_keys_are_expanded_into_copies() -> None:
     text = (
         "base: &b {x: 1, w: 2}\nall: {<<: *b, w: 3}\nmany: {<<: [{x: 7}, *b], z: 0}\nsame: [*b, *b]\n"
         "twice: {<<: {x: 8}, <<: *b}"
@@ -113,7 +113,7 @@ def test_aliases_and_merges_are_unfolded() -> None:
 
 
 YAML = "tag:yaml.org,2002:"
-LAUGHTER = "\n".join(
+BILLION_LAUGHS = "\n".join(
     f"{name}: &{name} [{', '.join([f'*{before}' if before else 'x'] * 10)}]"
     for before, name in zip(["", *"abcdefg"], "abcdefgh", strict=True)
 )
@@ -177,7 +177,7 @@ LAUGHTER = "\n".join(
         (b"ok: 1\na: \xff", "line 2, column 4: not UTF-8"),
     ],
 )
-def test_what_is_malformed_says_where(text: str | bytes, complaint: str) -> None:
+def test_malformed_input_is_rejected_with_its_location_and_reason(text: str | bytes, complaint: str) -> None:
     with pytest.raises(BadRequest) as refused:
         read_documents(text, "f.yaml")
     assert str(refused.value) == f"f.yaml, {complaint}"
@@ -195,7 +195,7 @@ def test_what_is_malformed_says_where(text: str | bytes, complaint: str) -> None
         ),
     ],
 )
-def test_half_a_character_names_its_field(read: Any, text: str, complaint: str) -> None:
+def test_lone_unicode_surrogate_is_rejected_with_its_field_path(read: Any, text: str, complaint: str) -> None:
     """No encoding has it, so that neither the log nor an answer can."""
     with pytest.raises(BadRequest) as refused:
         read(text, "f.json")
@@ -211,11 +211,11 @@ def test_half_a_character_names_its_field(read: Any, text: str, complaint: str) 
         pytest.param("[" * 1_000_000, id="deeper than the stack"),
         pytest.param("- " * 100_000, id="deep without brackets"),
         pytest.param(f"a: &a {'x' * 100_000}\nb: [{'*a,' * 1000}]", id="a long text, repeated"),
-        pytest.param(LAUGHTER, id="a billion laughs"),
+        pytest.param(BILLION_LAUGHS, id="a billion laughs"),
         pytest.param("a: b\x00", id="control character"),
     ],
 )
-def test_what_would_exhaust_us_is_refused(text: str) -> None:
+def test_deep_nesting_alias_bombs_and_nul_bytes_are_rejected(text: str) -> None:
     with pytest.raises(BadRequest, match=r"^f\.yaml, document 1, line \d+, column \d+: "):
         read_documents(text, "f.yaml")
 
@@ -230,7 +230,7 @@ def test_what_would_exhaust_us_is_refused(text: str) -> None:
         pytest.param("a: &a {b: 1}\nc: {" + "<<: *a, " * 50 + "}", id="merges"),
     ],
 )
-def test_yaml_has_so_many_values_at_most(text: str) -> None:
+def test_yaml_with_more_values_than_the_limit_is_rejected(text: str) -> None:
     with pytest.raises(BadRequest, match=r"more than 100 values: use JSON|aliases expand to too many values"):
         read_documents(text, "f.yaml", most_of_yaml=100)
     assert read_documents(text, "f.yaml", most_of_yaml=1000) is not None
@@ -249,17 +249,17 @@ def test_large_json_is_refused_before_it_is_parsed(items, times, end, complaint)
         values(b'{"kind": "List", "items": [' + items * times + end)
 
 
-def test_brackets_and_commas_in_strings_do_not_count() -> None:
+def test_brackets_and_commas_in_strings_do_not_count_towards_limits() -> None:
     value = {"a": ['\\"[{x' * 1_000_000, "\\", "[," * 5_100_000]}
     assert values(documents.json.dumps(value)) == [value]
 
 
-def test_letters_stay_names_where_kubectl_does_not_read() -> None:
+def test_letters_are_text_option_reads_y_and_n_as_strings() -> None:
     [document] = read_documents("{y: n, a: yes}", "f", letters_are_text=True)
     assert document.value == {"y": "n", "a": True}
 
 
-def test_an_object_may_be_as_deep_as_any_manifest() -> None:
+def test_json_nested_90_levels_deep_is_accepted() -> None:
     assert values('{"a":' * 90 + "1" + "}" * 90)
 
 
@@ -271,13 +271,13 @@ plain = st.recursive(
 
 
 @given(st.dictionaries(st.text(min_size=1, max_size=4), plain, min_size=1))
-def test_json_is_read_as_it_was_written(value: dict[str, Any]) -> None:
+def test_any_json_object_round_trips_through_the_reader(value: dict[str, Any]) -> None:
     value.pop("kind", None)
     assert values(documents.json.dumps(value)) == [value]
 
 
 @given(st.text(alphabet=st.sampled_from("ab:{}[]\"'-,&*!|>#%@ \n\t<~1."), max_size=40))
-def test_any_text_is_read_or_refused(text: str) -> None:
+def test_any_text_parses_to_objects_or_is_rejected_with_a_location(text: str) -> None:
     try:
         found = read_documents(text, "f")
     except BadRequest as refused:

@@ -289,13 +289,13 @@ def answer(act: Any) -> tuple[int, str | None]:
     return (201 if admitted.change == "created" else 200), None
 
 
-def test_every_recording_has_a_row() -> None:
+def test_every_recorded_api_server_response_has_a_test_case() -> None:
     assert {*CREATED, *UPDATED, DELETED} == set(RECORDED)
     assert set(OURS) <= set(RECORDED)
 
 
 @pytest.mark.parametrize("title", CREATED)
-def test_creation(title: str) -> None:
+def test_create_gives_the_code_and_message_recorded_from_kubernetes(title: str) -> None:
     row = CREATED[title]
     before, manifest = row if isinstance(row, tuple) else ([], row)
     world = Objects(*before)
@@ -303,7 +303,7 @@ def test_creation(title: str) -> None:
 
 
 @pytest.mark.parametrize("title", UPDATED)
-def test_update(title: str) -> None:
+def test_update_gives_the_code_and_message_recorded_from_kubernetes(title: str) -> None:
     before, manifest = UPDATED[title]
     world = Objects(*before)
     assert answer(lambda: world.update(manifest)) == expected(title)
@@ -316,12 +316,12 @@ def test_apply_refuses_what_an_update_refuses(title: str) -> None:
     assert answer(lambda: world.apply(manifest)) == expected(title)
 
 
-def test_deletion() -> None:
+def test_deleting_a_podgroup_succeeds_as_recorded_from_kubernetes() -> None:
     assert RECORDED[DELETED]["code"] == 200
     assert Objects(a_group()).delete("podgroup", "default/g").object is None
 
 
-def test_a_refusal_has_its_causes_and_what_it_is_about() -> None:
+def test_refusal_has_the_objects_name_group_kind_and_field_causes() -> None:
     with pytest.raises(Refused) as refused:
         Objects().create(CREATED["PodGroup: several faults at once"])  # type: ignore[arg-type]
     refusal = refused.value
@@ -338,7 +338,7 @@ def test_a_refusal_has_its_causes_and_what_it_is_about() -> None:
     assert refusal.causes[1].message == "Required value: must be set when parentCompositePodGroupName is set"
 
 
-def test_a_forbidden_object_is_named_by_its_resource() -> None:
+def test_forbidden_error_gives_the_plural_resource_as_its_kind() -> None:
     with pytest.raises(Refused) as refused:
         Objects().create(a_group(priorityClassName="nope"))
     assert (refused.value.name, refused.value.group, refused.value.kind) == (

@@ -1,4 +1,4 @@
-"""The rules beside the recorded ones: who is told which faults, and who is taken.
+"""Validation rules beyond the recorded ones: the errors of invalid manifests, and valid edge cases.
 
 The rows of refusals are in `faults.yaml`. Texts are those of Kubernetes 1.37's validation.
 """
@@ -92,11 +92,13 @@ WHOLE: Manifest = {"disruptionMode": {"all": {}}}
 
 
 @pytest.mark.parametrize(("manifest", "faults"), rows())
-def test_every_fault_is_told(manifest: Manifest, faults: list[str]) -> None:
+def test_invalid_manifest_reports_exactly_the_expected_field_errors(
+    manifest: Manifest, faults: list[str]
+) -> None:
     assert faults_of(manifest) == faults
 
 
-def test_annotations_have_a_total_size() -> None:
+def test_annotations_over_256_kib_in_total_are_rejected() -> None:
     pod = a_pod()
     pod["metadata"]["annotations"] = {"UPPER/ok": "x" * 262144}
     assert faults_of(pod) == ["metadata.annotations: Too long: may not be more than 262144 bytes"]
@@ -140,7 +142,7 @@ def test_annotations_have_a_total_size() -> None:
         pytest.param(a_namespace("team"), id="namespace"),
     ],
 )
-def test_what_is_well_formed_is_taken(manifest: Manifest) -> None:
+def test_valid_edge_case_manifests_are_admitted(manifest: Manifest) -> None:
     assert Objects().create(manifest).change == "created"
 
 
@@ -156,11 +158,11 @@ def test_what_is_well_formed_is_taken(manifest: Manifest) -> None:
         ("a\n", "name part must consist of"),
     ],
 )
-def test_qualified_names(name: str, complaint: str) -> None:
+def test_invalid_qualified_names_get_the_kubernetes_error_message(name: str, complaint: str) -> None:
     assert names.qualified_errors(name)[0].startswith(complaint)
 
 
-def test_a_refusal_lists_a_thousand_faults() -> None:
+def test_refusal_lists_at_most_1000_field_errors() -> None:
     found = [faults.required(f"spec.containers[{index}].image") for index in range(1003)]
     refusal = faults.invalid_object_error(POD, "p", found)
     assert list(refusal.causes[:1000]) == found[:1000]

@@ -1,4 +1,4 @@
-"""Updates: what they may change, what leaving something out means, and whom they conflict with."""
+"""Updates: the fields that may change, the meaning of omitted fields, and conflicts."""
 
 from typing import Any
 
@@ -71,7 +71,7 @@ class TestTheSameManifestAgain:
         ],
         ids=lambda manifest: manifest["kind"],
     )
-    def test_changes_nothing(self, manifest: Manifest) -> None:
+    def test_reapplying_the_same_manifest_changes_nothing(self, manifest: Manifest) -> None:
         world = Objects(GOLD)
         first = world.apply(manifest)
         again = world.apply(manifest)
@@ -80,7 +80,7 @@ class TestTheSameManifestAgain:
         assert world.update(manifest).change == "unchanged"
         assert world.update(first.object).change == "unchanged"
 
-    def test_changes_nothing_after_a_binding(self) -> None:
+    def test_reapplying_a_pod_after_binding_preserves_its_node_name(self) -> None:
         world = Objects(a_pod())
         world.bind("default/p", "n1")
         admitted = world.apply(a_pod())
@@ -88,7 +88,7 @@ class TestTheSameManifestAgain:
         assert admitted.object["spec"]["nodeName"] == "n1"
         assert world.apply(a_pod(nodeName="n1")).change == "unchanged"
 
-    def test_changes_nothing_while_the_class_it_got_is_the_default(self) -> None:
+    def test_reapplying_with_a_defaulted_priority_class_changes_nothing(self) -> None:
         world = Objects(a_class("usual", 10, globalDefault=True), a_pod(), a_group())
         assert world.apply(a_pod()).change == "unchanged"
         assert world.apply(a_group()).change == "unchanged"
@@ -97,7 +97,7 @@ class TestTheSameManifestAgain:
 
 
 class TestGroups:
-    def test_the_minimum_changes_alone(self) -> None:
+    def test_podgroup_min_count_can_change_without_affecting_priority(self) -> None:
         world = Objects(GOLD, a_group(priorityClassName="gold"))
         more = a_group(priorityClassName="gold", schedulingPolicy={"gang": {"minCount": 5}})
         admitted = world.apply(more)
@@ -106,7 +106,7 @@ class TestGroups:
         assert admitted.object["spec"]["priority"] == 100
         assert "generation" not in admitted.object["metadata"]
 
-    def test_a_class_that_was_named_cannot_be_left_out(self) -> None:
+    def test_omitting_a_podgroups_priority_class_name_is_rejected(self) -> None:
         world = Objects(GOLD, a_group(priorityClassName="gold"))
         expected = f"spec.priorityClassName: {IMMUTABLE}"
         assert faults_of(world, a_group()) == expected
@@ -120,13 +120,13 @@ class TestGroups:
             ("disruptionMode", {"all": {}}),
         ],
     )
-    def test_what_was_there_cannot_be_left_out(self, field: str, value: Any) -> None:
+    def test_omitting_an_immutable_podgroup_field_is_rejected(self, field: str, value: Any) -> None:
         reference = {"workloadRef": {"workloadName": "w", "templateName": "t"}}
         kept = {} if field == "workloadRef" else reference
         world = Objects(a_group(**kept, **{field: value}))
         assert faults_of(world, a_group(**kept)) == f"spec.{field}: {IMMUTABLE}"
 
-    def test_a_wrong_policy_is_told_all_that_is_wrong(self) -> None:
+    def test_invalid_scheduling_policy_update_reports_all_errors(self) -> None:
         both = a_group(schedulingPolicy={"gang": {"minCount": 0}, "basic": {}})
         assert faults_of(Objects(a_group()), both) == (
             '[spec.schedulingPolicy: Invalid value: "{basic, gang}": must specify exactly one of: `basic`, '
@@ -134,18 +134,18 @@ class TestGroups:
             "spec.schedulingPolicy.gang.minCount: Required value]"
         )
 
-    def test_labels_and_the_finalizers_of_others_are_as_the_manifest_says(self) -> None:
+    def test_apply_removes_omitted_labels_and_foreign_finalizers(self) -> None:
         world = Objects(with_metadata(a_group(), labels={"a": "b"}, finalizers=["example.com/mine"]))
         metadata = world.apply(a_group()).object["metadata"]
         assert "labels" not in metadata
         assert metadata["finalizers"] == ["scheduling.k8s.io/podgroup-protection"]
 
-    def test_only_a_replacement_takes_the_protection_away(self) -> None:
+    def test_update_but_not_apply_removes_the_protection_finalizer(self) -> None:
         stripped = with_metadata(a_group(), finalizers=[])
         assert Objects(a_group()).apply(stripped).change == "unchanged"
         assert "finalizers" not in Objects(a_group()).update(stripped).object["metadata"]
 
-    def test_the_status_stays_as_it_is(self) -> None:
+    def test_podgroup_status_cannot_be_changed_by_apply_or_status_update(self) -> None:
         world = Objects(a_group())
         shown = {**a_group(), "status": {"conditions": [{"type": "PodGroupInitiallyScheduled"}]}}
         assert world.apply(shown).change == "unchanged"
@@ -161,7 +161,7 @@ class TestWorkloads:
         }
         return a_workload(compositePodGroupTemplates=[branch])
 
-    def test_a_minimum_inside_a_tree_may_change(self) -> None:
+    def test_min_count_of_a_nested_workload_template_may_change(self) -> None:
         world = Objects(self.tree())
         assert world.apply(self.tree(schedulingPolicy={"gang": {"minCount": 3}})).change == "configured"
 
@@ -176,11 +176,13 @@ class TestWorkloads:
             ({"name": "b"}, ": Forbidden: item may not be added"),
         ],
     )
-    def test_nothing_else_may(self, change: Manifest, fault: str) -> None:
+    def test_other_changes_to_a_nested_workload_template_are_rejected(
+        self, change: Manifest, fault: str
+    ) -> None:
         path = "spec.compositePodGroupTemplates[0].podGroupTemplates[0]"
         assert f"{path}{fault}" in faults_of(Objects(self.tree()), self.tree(**change))
 
-    def test_the_minimum_of_a_composite_template_is_fixed(self) -> None:
+    def test_min_group_count_of_a_composite_template_is_immutable(self) -> None:
         changed = self.tree()
         changed["spec"]["compositePodGroupTemplates"][0]["schedulingPolicy"] = {"gang": {"minGroupCount": 2}}
         expected = (
@@ -188,7 +190,7 @@ class TestWorkloads:
         )
         assert faults_of(Objects(self.tree()), changed) == expected
 
-    def test_the_controller_is_fixed(self) -> None:
+    def test_workload_controller_ref_is_immutable(self) -> None:
         owned = self.tree()
         owned["spec"]["controllerRef"] = {"apiGroup": "batch", "kind": "Job", "name": "j"}
         expected = f"spec.controllerRef: {IMMUTABLE}"
@@ -234,7 +236,9 @@ class TestPods:
             ),
         ],
     )
-    def test_may_change(self, before: Manifest, after: Manifest) -> None:
+    def test_allowed_pod_spec_updates_succeed_and_bump_the_generation(
+        self, before: Manifest, after: Manifest
+    ) -> None:
         world = Objects(a_pod(**before))
         admitted = world.apply(a_pod(**after))
         assert admitted.change == "configured"
@@ -284,19 +288,21 @@ class TestPods:
             ),
         ],
     )
-    def test_may_not_change(self, before: Manifest, after: Manifest, faults: str) -> None:
+    def test_forbidden_pod_spec_updates_are_rejected_with_a_field_error(
+        self, before: Manifest, after: Manifest, faults: str
+    ) -> None:
         assert faults_of(Objects(GOLD, a_pod(**before)), a_pod(**after)) == faults
 
     def test_labels_change_without_a_new_generation(self) -> None:
         admitted = Objects(a_pod()).apply(with_metadata(a_pod(), labels={"a": "b"}))
         assert (admitted.change, admitted.object["metadata"]["generation"]) == ("configured", 1)
 
-    def test_an_unknown_field_may_come_and_go(self) -> None:
+    def test_unknown_pod_spec_fields_may_be_added_and_removed(self) -> None:
         assert Objects(a_pod(foo=1)).apply(a_pod(bar=2)).change == "configured"
 
 
 class TestStatus:
-    def test_what_is_observed_replaces_field_by_field(self) -> None:
+    def test_apply_merges_pod_status_field_by_field(self) -> None:
         running = {"phase": "Running", "startTime": BORN}
         world = Objects({**a_pod(nodeName="n1"), "status": running})
         ended = world.apply({**a_pod(nodeName="n1"), "status": {"phase": "Succeeded"}})
@@ -304,17 +310,17 @@ class TestStatus:
         assert ended.object["metadata"]["generation"] == 1
         assert world.apply(a_pod(nodeName="n1")).change == "unchanged"
 
-    def test_of_a_node_stays_when_it_is_not_given(self) -> None:
+    def test_node_status_is_preserved_when_apply_omits_it(self) -> None:
         world = Objects(a_node(status={"allocatable": {"cpu": "4"}}))
         admitted = world.apply(a_node(spec={"unschedulable": True}))
         assert admitted.object["status"]["allocatable"] == {"cpu": "4"}
         assert admitted.object["spec"] == {"unschedulable": True}
 
-    def test_of_a_budget_is_observed(self) -> None:
+    def test_apply_stores_the_status_of_a_pod_disruption_budget(self) -> None:
         status = {"disruptionsAllowed": 2, "disruptedPods": {"a": BORN}}
         assert Objects(BUDGET).apply({**BUDGET, "status": status}).object["status"] == status
 
-    def test_alone_is_replaced_as_a_whole(self) -> None:
+    def test_status_update_replaces_the_whole_status_and_nothing_else(self) -> None:
         world = Objects({**a_pod(nodeName="n1"), "status": {"phase": "Running", "startTime": BORN}})
         manifest = {**with_metadata(a_pod(), labels={"a": "b"}), "status": {"phase": "Failed"}}
         admitted = update_status(world, manifest, namespace=None)
@@ -322,7 +328,7 @@ class TestStatus:
         assert admitted.object["spec"]["nodeName"] == "n1"
         assert "labels" not in admitted.object["metadata"]
 
-    def test_alone_is_validated(self) -> None:
+    def test_status_update_rejects_invalid_values_and_missing_objects(self) -> None:
         world = Objects(a_node())
         with pytest.raises(Invalid, match=r"status\.allocatable\.cpu"):
             update_status(world, a_node(status={"allocatable": {"cpu": "-1"}}), namespace=None)
@@ -331,18 +337,18 @@ class TestStatus:
 
 
 class TestConflicts:
-    def test_a_current_version_is_taken(self) -> None:
+    def test_update_with_the_current_resource_version_succeeds(self) -> None:
         world = Objects(a_group())
         changed = a_group(schedulingPolicy={"gang": {"minCount": 3}})
         assert world.update(with_metadata(changed, resourceVersion="1")).change == "configured"
 
     @pytest.mark.parametrize("act", [Objects.update, Objects.apply])
-    def test_an_old_version_is_refused(self, act: Any) -> None:
+    def test_stale_resource_version_raises_conflict(self, act: Any) -> None:
         world = Objects(a_group(), a_group(schedulingPolicy={"gang": {"minCount": 3}}))
         with pytest.raises(Conflict, match="the object has been modified"):
             act(world, with_metadata(a_group(), resourceVersion="1"))
 
-    def test_another_object_of_the_name_is_refused(self) -> None:
+    def test_apply_with_a_different_uid_raises_conflict(self) -> None:
         world = Objects(a_group())
         with pytest.raises(Conflict) as refused:
             world.apply(with_metadata(a_group(), uid="other"))
@@ -351,14 +357,14 @@ class TestConflicts:
             "precondition: other, UID in object meta: 00000000-0000-4000-8000-000000000001"
         )
 
-    def test_birth_is_fixed(self) -> None:
+    def test_creation_timestamp_is_immutable(self) -> None:
         fault = faults_of(Objects(a_pod()), with_metadata(a_pod(), creationTimestamp="2020-01-01T00:00:00Z"))
         assert fault == (
             'metadata.creationTimestamp: Invalid value: "2020-01-01T00:00:00Z": field is immutable'
         )
 
 
-def test_the_default_mark_may_move_only_to_a_class_alone() -> None:
+def test_only_one_priority_class_at_a_time_can_be_the_global_default() -> None:
     world = Objects(a_class("usual", 10, globalDefault=True), a_class("gold", 100))
     with pytest.raises(Exception, match="PriorityClass usual is already marked as default"):
         world.apply(a_class("gold", 100, globalDefault=True))

@@ -18,7 +18,7 @@ def test_a_state_does_not_differ_from_itself(events: list[Event]) -> None:
 
 
 @given(logs(min_size=2))
-def test_it_reads_backwards_what_it_reads_forwards(events: list[Event]) -> None:
+def test_swapping_the_two_states_inverts_their_difference(events: list[Event]) -> None:
     early, late = fold(State(), events[: len(events) // 2]), fold(State(), events)
     there = diff_states(early, late, then=early.at, now=late.at)
     back = diff_states(late, early, then=late.at, now=early.at)

@@ -25,17 +25,17 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from support.objects.books import MemoryCluster, times_told
 from support.objects.build import VIRTUAL_START_US, Manifest, group, node, pod
-from support.objects.strategies import books, priority_class
+from support.objects.memory_clusters import MemoryCluster, event_counts
+from support.objects.strategies import default_clusters, priority_class
 
 NO_ROOM = "0/1 nodes are available: 1 Insufficient cpu."
 TOO_FEW = "minCount (3) cannot be satisfied: 1 scheduled, 1 remaining"
 NO_VICTIMS = "pod group preemption: No preemption victims found for incoming preemptor"
 
 
-class Telling:
-    """What the log of a book tells, for the whole cluster and for each Pod from its own events."""
+class DerivedEvents:
+    """The Kubernetes Events of a log, for the whole cluster or for one Pod from its own events."""
 
     def __init__(self, book: MemoryCluster) -> None:
         self._book = book
@@ -72,41 +72,43 @@ class Telling:
         return payload
 
 
-def told(book: MemoryCluster) -> list[tuple[str, str, str]]:
+def event_rows(book: MemoryCluster) -> list[tuple[str, str, str]]:
     """Pod, reason and note of each Event, by Pod."""
-    found = [(each.first.regarding.key.partition("/")[2], each.first) for each in Telling(book).of_all()]
+    found = [
+        (each.first.regarding.key.partition("/")[2], each.first) for each in DerivedEvents(book).of_all()
+    ]
     return sorted((name, first.what.reason, first.note) for name, first in found)
 
 
-def leaving(manifest: Manifest) -> Manifest:
+def finalized(manifest: Manifest) -> Manifest:
     """`manifest` with a finalizer, so that it stays when it is deleted."""
     return manifest | {"metadata": manifest["metadata"] | {"finalizers": ["example.com/hold"]}}
 
 
-def test_a_gang_that_is_placed() -> None:
+def test_each_member_of_a_placed_gang_gets_a_scheduled_event() -> None:
     book = MemoryCluster(node("n1"), group("g", 2), pod("g-0", group="g"), pod("g-1", group="g")).settle()
-    assert told(book) == [
+    assert event_rows(book) == [
         ("g-0", "Scheduled", "Successfully assigned default/g-0 to n1"),
         ("g-1", "Scheduled", "Successfully assigned default/g-1 to n1"),
     ]
 
 
-def test_a_refused_gang_tells_each_member_its_own_part() -> None:
+def test_each_member_of_a_refused_gang_gets_its_own_failure_message() -> None:
     members = (pod(f"g-{index}", cpu=cpu, group="g") for index, cpu in enumerate(["1", "9", "1"]))
     book = MemoryCluster(node("n1", cpu="4"), group("g", 3), *members).decide()
-    assert told(book) == [
+    assert event_rows(book) == [
         ("g-0", "FailedScheduling", f"pod group is unschedulable, {TOO_FEW}, {NO_VICTIMS}"),
         ("g-1", "FailedScheduling", NO_ROOM),
         ("g-2", "FailedScheduling", TOO_FEW),
     ]
 
 
-def test_a_member_that_is_being_deleted_is_skipped() -> None:
-    book = MemoryCluster(group("g"), leaving(pod("g-0", group="g")), pod("g-1", group="g"))
+def test_terminating_member_gets_a_skip_schedule_deleting_pod_event() -> None:
+    book = MemoryCluster(group("g"), finalized(pod("g-0", group="g")), pod("g-1", group="g"))
     book.delete("pod", "default/g-0")
     book.apply([node("n1")])
     book.decide()
-    assert told(book) == [
+    assert event_rows(book) == [
         ("g-0", "FailedScheduling", "skip schedule deleting pod: default/g-0"),
         ("g-1", "Scheduled", "Successfully assigned default/g-1 to n1"),
     ]
@@ -115,16 +117,18 @@ def test_a_member_that_is_being_deleted_is_skipped() -> None:
 
 def test_a_gated_pod_has_no_event() -> None:
     assert (
-        told(MemoryCluster(node("n1"), pod("a", gates=["x/y"]), group("g", 2), pod("b", group="g")).settle())
+        event_rows(
+            MemoryCluster(node("n1"), pod("a", gates=["x/y"]), group("g", 2), pod("b", group="g")).settle()
+        )
         == []
     )
 
 
-def test_a_group_that_disagrees_with_itself() -> None:
+def test_pod_and_group_priority_mismatch_gives_a_failed_scheduling_event() -> None:
     book = MemoryCluster(
         node("n1"), priority_class("high", 100), group("g", 1, priorityClassName="high"), pod("a", group="g")
     ).decide()
-    (event,) = Telling(book).of_all()
+    (event,) = DerivedEvents(book).of_all()
     assert event.first.what == FAILED
     assert event.first.note == book.state.pods["default/a"].condition.message  # type: ignore[union-attr]
     assert event.first.note.endswith("the pod group's priority, got 0 and 100")
@@ -135,37 +139,37 @@ def _full(*preemptor: Manifest) -> MemoryCluster:
     return MemoryCluster(high, node("n1", cpu="2"), pod("low", cpu="2", node="n1"), *preemptor)
 
 
-def test_a_group_that_preempts() -> None:
+def test_victim_of_a_podgroup_gets_a_preempted_event_naming_the_group() -> None:
     book = _full(
         group("g", 1, priorityClassName="high"), pod("g-0", cpu="2", group="g", priorityClassName="high")
     )
     book.decide()
     uid = book.state.groups["default/g"].uid
-    failed, preempted = Telling(book).of_all()
+    failed, preempted = DerivedEvents(book).of_all()
     assert (failed.first.what, failed.first.note) == (FAILED, NO_ROOM)
     assert preempted.first.what == PREEMPTED
     assert preempted.first.note == f"Preempted by podgroup {uid} on node cluster"
     assert preempted.first.related == Preemptor("PodGroup/default/g", uid, None, failed.first.position)
 
 
-def test_a_pod_that_preempts() -> None:
+def test_victim_of_a_pod_gets_a_preempted_event_naming_pod_and_node() -> None:
     book = _full(pod("a", cpu="2", priorityClassName="high")).decide()
     uid = book.state.pods["default/a"].uid
-    failed, preempted = Telling(book).of_all()
+    failed, preempted = DerivedEvents(book).of_all()
     assert failed.first.note == (
         f"{NO_ROOM} preemption: found a potential placement for pod on node n1, preempting 1 victims"
     )
     assert (preempted.first.note, preempted.first.related) == (f"Preempted by pod {uid} on node n1", None)
 
 
-def test_repeats_are_counted_while_the_pod_is_unchanged() -> None:
+def test_repeated_failures_increment_the_event_count_while_pod_is_unchanged() -> None:
     """As recorded: the first attempt writes the condition, so the second one sees another Pod."""
     book = MemoryCluster(node("n1", cpu="1"))
     book.append(ev.SchedulerConfigured(retry="byClock"))
     book.apply([group("g", 1), pod("a", cpu="2", group="g")])
     for _ in range(4):
         book.decide().wait(60)
-    first, again = Telling(book).of_all()
+    first, again = DerivedEvents(book).of_all()
     assert (first.count, again.count) == (1, 3)
     assert first.first.note == again.first.note
     assert first.first.regarding.revision < again.first.regarding.revision == first.first.position
@@ -176,21 +180,21 @@ def test_repeats_are_counted_while_the_pod_is_unchanged() -> None:
     assert again.last == book.state.position
 
 
-def test_another_text_is_another_event() -> None:
+def test_changed_failure_message_creates_a_new_event() -> None:
     book = MemoryCluster(node("n1", cpu="1"), pod("a", cpu="2")).decide()
     book.apply([node("n2", cpu="2"), pod("b", cpu="2", node="n2")])
     book.wait(60).decide()
-    assert [each.first.note[:20] for each in Telling(book).of_all()] == [
+    assert [each.first.note[:20] for each in DerivedEvents(book).of_all()] == [
         "0/1 nodes are availa",
         "0/2 nodes are availa",
     ]
 
 
-def test_a_binding_that_fails() -> None:
+def test_failed_binding_gives_a_failed_scheduling_event() -> None:
     book = MemoryCluster(node("n1"), pod("a")).decide()
     uid = book.state.pods["default/a"].uid
     book.append(ev.BindingFailed(pod="default/a", uid=uid, node="n1", message="no route to the node"))
-    scheduled, failed = Telling(book).of_all()
+    scheduled, failed = DerivedEvents(book).of_all()
     assert scheduled.first.what == SCHEDULED
     assert (failed.first.what, failed.first.note) == (FAILED, "no route to the node")
 
@@ -200,7 +204,9 @@ def _occurrence(at: int) -> Occurrence:
 
 
 @given(st.lists(st.integers(0, 3 * HOUR), max_size=30).map(sorted), st.data())
-def test_where_one_begins_to_read_does_not_matter(times: list[int], data: st.DataObject) -> None:
+def test_events_are_the_same_when_reading_starts_at_a_later_full_hour(
+    times: list[int], data: st.DataObject
+) -> None:
     begin = HOUR * data.draw(st.integers(0, 3))
     whole, part = EventAggregator(), EventAggregator()
     for at in times:
@@ -210,7 +216,7 @@ def test_where_one_begins_to_read_does_not_matter(times: list[int], data: st.Dat
     assert [event for event in whole.events if event.first.at >= begin] == part.events
 
 
-def test_the_name_of_an_event() -> None:
+def test_event_name_is_the_pod_name_plus_a_hexadecimal_suffix() -> None:
     recorder = EventAggregator()
     recorder.record(_occurrence(811))
     (event,) = recorder.events
@@ -226,24 +232,24 @@ def test_the_name_of_an_event() -> None:
         pytest.param("a" + "ä" * 512, "a" + "ä" * 509 + " ...", id="no half characters"),
     ],
 )
-def test_a_long_note_is_cut(note: str, expected: str) -> None:
+def test_event_note_is_truncated_to_1024_bytes(note: str, expected: str) -> None:
     assert truncate_note(note) == expected
     assert len(truncate_note(note).encode()) <= 1024
 
 
-@given(books(min_size=5))
-def test_a_pods_own_events_tell_what_the_whole_log_tells(book: MemoryCluster) -> None:
-    telling = Telling(book)
+@given(default_clusters(min_size=5))
+def test_events_derived_for_one_pod_match_those_from_the_whole_log(book: MemoryCluster) -> None:
+    telling = DerivedEvents(book)
     whole = telling.of_all()
     keys = {each.payload.key for each in book.events if isinstance(each.payload, ev.PodAdded)}
     for key in sorted(keys):
         of_it = [each for each in whole if each.first.regarding.key == key]
-        assert times_told(telling.of_one(key)) == times_told(of_it)
+        assert event_counts(telling.of_one(key)) == event_counts(of_it)
 
 
-@given(books(min_size=5))
-def test_whoever_was_refused_has_an_event_that_says_so(book: MemoryCluster) -> None:
-    notes = {(each.first.regarding.uid, each.first.note) for each in Telling(book).of_all()}
+@given(default_clusters(min_size=5))
+def test_every_unschedulable_pod_has_an_event_with_its_condition_message(book: MemoryCluster) -> None:
+    notes = {(each.first.regarding.uid, each.first.note) for each in DerivedEvents(book).of_all()}
     for each in book.state.pods.values():
         condition = each.condition
         if condition is not None and condition.reason in ("Unschedulable", "SchedulerError"):

@@ -55,7 +55,7 @@ def refused(subject: str) -> ev.VerdictObserved:
     )
 
 
-def kept(kind: str, name: str = "x") -> Manifest:
+def bare_manifest(kind: str, name: str = "x") -> Manifest:
     return {"kind": kind, "metadata": {"name": name}}
 
 
@@ -284,7 +284,9 @@ CASES = [
         ev.SchedulerConfigured(), "Scheduler", "the scheduler was configured", id="SchedulerConfigured"
     ),
     *(
-        pytest.param(event_for_manifest(kept(kind), change), f"{kind}/x", summary, id=f"{kind}{change}")
+        pytest.param(
+            event_for_manifest(bare_manifest(kind), change), f"{kind}/x", summary, id=f"{kind}{change}"
+        )
         for kind in ("CompositePodGroup", "Workload", "PriorityClass", "PodDisruptionBudget", "Namespace")
         for change, summary in (("Added", "created"), ("Updated", "changed"))
     ),
@@ -344,11 +346,13 @@ CASES = [
 
 
 @pytest.mark.parametrize(("payload", "subject", "expected"), CASES)
-def test_summary(payload: ev.Payload, subject: str, expected: str) -> None:
+def test_each_log_event_type_has_the_expected_one_line_summary(
+    payload: ev.Payload, subject: str, expected: str
+) -> None:
     assert summarize_event(payload, subject) == expected
 
 
-def test_the_fields_that_changed() -> None:
+def test_changed_fields_lists_added_changed_and_removed_paths() -> None:
     before = pod("a", schedulingGates=[{"name": "quota"}], priority=1)
     after = pod("a", priority=2, nodeName="n1")
     after["metadata"]["resourceVersion"] = "7"
@@ -360,14 +364,14 @@ def test_every_type_of_event_has_a_case() -> None:
     assert {type(case.values[0]).__name__ for case in CASES} == set(ev.PAYLOADS)
 
 
-def test_an_attempt_that_found_nothing_new_tells_what_was_found_before() -> None:
+def test_summary_of_a_repeated_attempt_shows_the_earlier_result() -> None:
     first = attempt(groups=(finding(message="too few"),))
     assert summarize_event(attempt(2, same_as=7), GROUP, first) == (
         "attempt 2: Unschedulable: too few (same result as at position 7)"
     )
 
 
-def test_a_single_pod_tells_what_kept_it_off() -> None:
+def test_summary_of_a_refused_pod_has_the_schedulers_message() -> None:
     story = MemoryLog(node("n1", cpu="1"), pod("a", cpu=2000)).decide()
     assert summarize_event(story.events[-1].payload, POD).startswith(
         "attempt 1: Unschedulable: 0/1 nodes are available: 1 Insufficient cpu."

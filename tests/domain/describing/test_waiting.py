@@ -8,7 +8,7 @@ from support.objects.build import VIRTUAL_START_US, Manifest, MemoryLog, composi
 from support.objects.trees import group_with_pods, rack
 
 
-def test_the_line_is_in_the_order_of_trying() -> None:
+def test_queue_lists_entities_by_lane_in_scheduling_order() -> None:
     story = MemoryLog(node("n1", gpu=1), pod("big", gpu=2)).decide()
     story.wait(5).add(group("g", 2), pod("g-0", group="g"), pod("held", gates=["quota"]))
     story.wait(5).add(pod("late"), pod("soon", priority=7))
@@ -26,7 +26,7 @@ def test_the_line_is_in_the_order_of_trying() -> None:
     ]
 
 
-def test_what_is_told_of_one() -> None:
+def test_queue_entry_has_lane_position_pods_attempts_and_retry_time() -> None:
     members = [pod(f"g-{number}", gpu=1, group="g") for number in range(2)]
     story = MemoryLog(node("n1", gpu=1), group("g", 2), *members).decide()
 
@@ -91,13 +91,15 @@ NEAR = {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [
         ),
     ],
 )
-def test_what_it_waits_for(objects: list[Manifest], text: str) -> None:
+def test_unschedulable_entry_names_the_changes_that_trigger_a_retry(
+    objects: list[Manifest], text: str
+) -> None:
     story = MemoryLog(*objects).decide()
     (waiter,) = list_queue(story.state, story.now + 60 * SECOND).waiters
     assert (waiter.lane, waiter.waits_for) == ("unschedulable", text)
 
 
-def test_what_is_due_waits_for_its_turn_and_backoff_for_its_end() -> None:
+def test_active_entry_waits_for_its_turn_and_backoff_entry_for_its_timer() -> None:
     story = MemoryLog(TIGHT, group("g", 1), pod("g-0", cpu="2", group="g")).decide().add(pod("p"))
     told = {waiter.lane: waiter.waits_for for waiter in list_queue(story.state, story.now).waiters}
     assert told == {"active": "in the order of the queue", "backoff": "when its backoff ends"}

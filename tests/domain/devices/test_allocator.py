@@ -18,11 +18,11 @@ from support.objects.devices import (
     DRIVER,
     N1,
     Manifest,
+    allocated,
     claim,
     device,
     device_objects,
     gpus,
-    holding,
     model_is,
     outcome,
     pool,
@@ -38,7 +38,7 @@ MEMORY: Manifest = {"capacity": {"memory": {"value": "40Gi"}}}
 SHARED: Manifest = {**MEMORY, "allowMultipleAllocations": True}
 COUNTERS = [{"name": "chip", "counters": {"slots": {"value": "2"}}}]
 IN_ZONE = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "zone", "operator": "Exists"}]}]}
-ON_N1 = holding("c", "d0")["status"]["allocation"]["nodeSelector"]
+ON_N1 = allocated("c", "d0")["status"]["allocation"]["nodeSelector"]
 DIFFERENT = [device(f"d{number}", f"m{number}") for number in range(30)]
 
 
@@ -55,7 +55,7 @@ def rule(**spec: object) -> Manifest:
 
 
 def share(amount: str) -> Manifest:
-    return holding("other", "d0", shareID="1", consumedCapacity={"memory": amount})
+    return allocated("other", "d0", shareID="1", consumedCapacity={"memory": amount})
 
 
 def slices(*specs: Manifest, count: int) -> list[Manifest]:
@@ -69,7 +69,7 @@ CASES: dict[str, tuple[list[Manifest], str | None]] = {
     "an empty selector taints all": ([pool(gpus(2)), rule(deviceSelector={}), claim("c")], None),
     "no selector taints none": ([pool(gpus(2)), rule(), claim("c")], "r0=d0"),
     "admin access holds nothing": (
-        [pool(gpus(1)), holding("a", "d0", adminAccess=True), claim("c")],
+        [pool(gpus(1)), allocated("a", "d0", adminAccess=True), claim("c")],
         "r0=d0",
     ),
     "binding conditions come last": (
@@ -104,7 +104,7 @@ CASES: dict[str, tuple[list[Manifest], str | None]] = {
         "r0=d0 r1=d0 r2=d1",
     ),
     "no share of a device which is held whole": (
-        [pool([device("d0", **SHARED)]), holding("other", "d0"), claim("c", memory("1Gi"))],
+        [pool([device("d0", **SHARED)]), allocated("other", "d0"), claim("c", memory("1Gi"))],
         None,
     ),
     "no device with shares is given whole": ([pool(gpus(1)), share("1Gi"), claim("c")], None),
@@ -198,7 +198,9 @@ CASES: dict[str, tuple[list[Manifest], str | None]] = {
 
 
 @pytest.mark.parametrize(("manifests", "expected"), CASES.values(), ids=list(CASES))
-def test_rule(manifests: list[Manifest], expected: str | None) -> None:
+def test_allocator_picks_the_expected_devices_in_each_edge_case(
+    manifests: list[Manifest], expected: str | None
+) -> None:
     assert outcome(search(device_objects(*manifests))) == expected
 
 
@@ -216,7 +218,9 @@ def test_rule(manifests: list[Manifest], expected: str | None) -> None:
         ({"validRange": {"min": "1Gi", "step": "4Gi", "max": "8Gi"}}, "6Gi", None),
     ],
 )
-def test_consumption(policy: Manifest, requested: str | None, expected: str | None) -> None:
+def test_capacity_request_is_defaulted_or_rounded_up_by_request_policy(
+    policy: Manifest, requested: str | None, expected: str | None
+) -> None:
     assert share_consumption({"value": "40Gi", "requestPolicy": policy}, requested) == expected
 
 
@@ -229,7 +233,9 @@ def test_consumption(policy: Manifest, requested: str | None, expected: str | No
         pytest.param({"nodeName": None, "allNodes": True}, {"bindsToNode": True}, ON_N1, id="bindsToNode"),
     ],
 )
-def test_the_nodes_of_an_allocation(reach: Manifest, fields: Manifest, expected: Manifest | None) -> None:
+def test_allocation_node_selector_follows_where_devices_are_available(
+    reach: Manifest, fields: Manifest, expected: Manifest | None
+) -> None:
     objects = device_objects(
         pool([device("d0", **fields), device("d1")], **reach), claim("c", request(count=2))
     )
@@ -240,15 +246,15 @@ def test_the_nodes_of_an_allocation(reach: Manifest, fields: Manifest, expected:
 
 
 @pytest.mark.parametrize("amount", [{"count": 30}, {"allocationMode": "All"}])
-def test_selectors_cost_the_same_steps_when_their_answers_are_known(amount: Manifest) -> None:
+def test_cached_selectors_cost_as_many_search_steps_as_uncached_ones(amount: Manifest) -> None:
     objects = device_objects(pool(gpus(30)), claim("c", request(selectors=COSTLY * 2, **amount)))
     first, second = search(objects), search(objects)
     assert outcome(first) == outcome(second) == "node n1: timed out trying to allocate devices"
     assert first.steps == second.steps
 
 
-def test_changes_reach_the_search_but_not_a_copy() -> None:
-    objects = device_objects(pool(gpus(2)), holding("other", "d0"), claim("c"))
+def test_device_object_changes_affect_the_search_but_not_an_earlier_copy() -> None:
+    objects = device_objects(pool(gpus(2)), allocated("other", "d0"), claim("c"))
     assert outcome(search(objects)) == "r0=d1"
     copied = objects.copy()
     objects.remove("ResourceClaim", "default/other")
@@ -272,7 +278,7 @@ class FullSearch(DeviceSearch):
         return False
 
 
-def test_saving_steps_changes_no_answer() -> None:
+def test_pruned_search_allocates_the_same_as_exhaustive_search() -> None:
     for seed in range(rounds(100, ci=500)):
         objects = device_objects(*_random_problem(Random(seed)))
         assert outcome(search(objects)) == outcome(search(objects, kind=FullSearch)), f"seed {seed}"
@@ -308,10 +314,10 @@ def _why(*manifests: Manifest) -> Unallocatable | None:
 
 
 OBSTACLES: list[tuple[list[Manifest], ob.DeviceObstacle]] = [
-    ([pool(gpus(1)), holding("other", "d0"), claim("c")], ob.DeviceInUse(("default/other",))),
+    ([pool(gpus(1)), allocated("other", "d0"), claim("c")], ob.DeviceInUse(("default/other",))),
     ([pool(gpus(1)), claim("c", request(), request())], ob.DeviceInUse(("default/c",))),
     (
-        [pool([device("d0", "B")]), holding("other", "d0"), claim("c", request("A"))],
+        [pool([device("d0", "B")]), allocated("other", "d0"), claim("c", request("A"))],
         ob.NotSelected(None, 0, model_is("A"), None),
     ),
     (
@@ -336,18 +342,20 @@ OBSTACLES: list[tuple[list[Manifest], ob.DeviceObstacle]] = [
 @pytest.mark.parametrize(
     ("manifests", "expected"), OBSTACLES, ids=[type(one).__name__ for _, one in OBSTACLES]
 )
-def test_why_names_the_obstacle(manifests: list[Manifest], expected: ob.DeviceObstacle) -> None:
+def test_why_unallocatable_names_the_obstacle_of_each_device(
+    manifests: list[Manifest], expected: ob.DeviceObstacle
+) -> None:
     cause = _why(*manifests)
     assert cause is not None
     assert [obstacle for one in cause.alternatives for _, obstacle in one.obstacles] == [expected]
 
 
-def test_why_names_the_request_and_the_device_of_an_error() -> None:
+def test_why_unallocatable_names_request_and_device_of_a_selector_error() -> None:
     cause = _why(pool(gpus(2)), claim("c", request(), request("A")))
     assert cause is not None
     assert [one.request.name for one in cause.alternatives] == ["r1"]
     assert f"selector #0 on device {DRIVER}/n1/d1: CEL runtime error: no such key: model" in str(cause.error)
 
 
-def test_why_has_no_answer_if_the_claim_fits() -> None:
+def test_why_unallocatable_returns_none_if_the_claim_fits() -> None:
     assert _why(pool(gpus(1)), claim("c")) is None

@@ -16,9 +16,9 @@ from ganger.testing.manifests import (
     topology_constraint,
 )
 from ganger.why.explaining.map_of_nodes import build_node_map
-from support.objects.books import MemoryCluster
 from support.objects.claim_users import GPU_CLASS, GPU_NODE, TEMPLATE, gpu_user
-from support.objects.devices import COSTLY, DRIVER, claim, device, gpus, holding, model_is, pool, request
+from support.objects.devices import COSTLY, DRIVER, allocated, claim, device, gpus, model_is, pool, request
+from support.objects.memory_clusters import MemoryCluster
 
 MODEL = f"attribute {DRIVER}/model"
 TAINT = {"key": "broken", "effect": "NoSchedule"}
@@ -43,7 +43,11 @@ CASES: dict[str, list[Manifest]] = {
         pool([device("d0", "t4"), device("d1")], "n2"),
         claim("x", request("h100")),
     ],
-    "n1 has 0 of 1 free; ResourceClaim default/y uses 1 device on n1": [ONE, holding("y", "d0"), claim("x")],
+    "n1 has 0 of 1 free; ResourceClaim default/y uses 1 device on n1": [
+        ONE,
+        allocated("y", "d0"),
+        claim("x"),
+    ],
     "n1 has 0 of 1 free; its other requests need 1 device on n1": [ONE, claim("x", request(), request())],
     "(request r0/a1) needs 2 devices": [ONE, claim("x", [request(count=3), request(count=2)])],
     "the taint broken:NoSchedule of the driver is not tolerated": [
@@ -95,7 +99,7 @@ def cause_of(cluster: MemoryCluster, subject: str) -> Cause:
 @pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("above", ABOVE)
 @pytest.mark.parametrize("expected", CASES)
-def test_the_cause_names_what_is_in_the_way(expected: str, above: str) -> None:
+def test_why_names_the_claim_selector_or_device_that_blocks_a_pod(expected: str, above: str) -> None:
     nodes = (node(name, labels={"rack": "a"}) for name in ("n1", "n2"))
     cluster = MemoryCluster(*nodes, GPU_CLASS, *CASES[expected]).settle()
     manifests = [*ABOVE[above], gpu_user("p", "x", cpu="1", group="g" if ABOVE[above] else None)]
@@ -106,13 +110,13 @@ def test_the_cause_names_what_is_in_the_way(expected: str, above: str) -> None:
         assert cause.kind is (CauseKind.TOPOLOGY if cause.topology_key else CauseKind.RESOURCE_CLAIMS)
 
 
-def test_a_missing_template_is_named() -> None:
+def test_why_names_a_missing_resource_claim_template() -> None:
     cause = cause_of(MemoryCluster(*GPU_NODE, gpu_user("p")), "Pod/default/p")
     assert cause.text == "ResourceClaimTemplate t does not exist in namespace default"
 
 
 @pytest.mark.parametrize("priority", [0, 9])
-def test_holders_are_told_apart_from_members(priority: int) -> None:
+def test_why_separates_devices_used_by_other_pods_from_members_needs(priority: int) -> None:
     cluster = MemoryCluster(*GPU_NODE, TEMPLATE, priority_class("own", priority), gpu_user("low")).settle()
     own: dict[str, Any] = {"priorityClassName": "own"}
     cluster.apply([group("g", 2, **own), gpu_user("a", group="g", **own), gpu_user("b", group="g", **own)])
@@ -124,7 +128,9 @@ def test_holders_are_told_apart_from_members(priority: int) -> None:
 
 
 @pytest.mark.parametrize(("count", "expected"), [(2, ["Pod/default/on-n1"]), (3, [])])
-def test_cpu_is_held_only_where_the_devices_are(count: int, expected: list[str]) -> None:
+def test_cpu_users_count_as_blockers_only_on_nodes_with_enough_devices(
+    count: int, expected: list[str]
+) -> None:
     others = (pod(f"on-{name}", cpu="4", node=name) for name in ("n1", "n2"))
     own = claim("x", request(count=count)), gpu_user("p", "x", cpu="1")
     state = MemoryCluster(*GPU_NODE, node("n2"), *others, *own).settle().state
@@ -134,7 +140,7 @@ def test_cpu_is_held_only_where_the_devices_are(count: int, expected: list[str])
 
 
 @pytest.mark.parametrize("count", [1, 2])
-def test_devices_are_named_beside_cpu_only_if_they_are_short_too(count: int) -> None:
+def test_cpu_shortage_cause_mentions_devices_only_if_they_are_short_too(count: int) -> None:
     cluster = MemoryCluster(*GPU_NODE, TEMPLATE, gpu_user("first", cpu="4")).settle()
     cluster.apply([claim("x", request(count=count)), gpu_user("p", "x", cpu="1")])
     cause = cause_of(cluster, "Pod/default/p")
@@ -142,7 +148,7 @@ def test_devices_are_named_beside_cpu_only_if_they_are_short_too(count: int) -> 
     assert ("Pod default/first uses 1 device on n1" in cause.text) is (count == 2)
 
 
-def test_a_node_of_the_map_takes_no_more_pods_than_it_has_devices() -> None:
+def test_node_map_limits_pods_per_node_by_its_device_count() -> None:
     members = (gpu_user(name, group="g") for name in "abc")
     cluster = MemoryCluster(*GPU_NODE, TEMPLATE, group("g", 3), *members)
     cluster.settle().apply([pool(gpus(3)), group("g", 4), gpu_user("d", group="g")])
@@ -151,7 +157,7 @@ def test_a_node_of_the_map_takes_no_more_pods_than_it_has_devices() -> None:
 
 
 @pytest.mark.parametrize("constraint", [{}, topology_constraint("rack")], ids=["anywhere", "in one rack"])
-def test_the_steps_on_all_nodes_together_are_limited(constraint: Manifest) -> None:
+def test_device_search_times_out_on_a_step_budget_across_all_nodes(constraint: Manifest) -> None:
     names = [f"n{number}" for number in range(20)]
     cluster = MemoryCluster(
         GPU_CLASS,

@@ -32,11 +32,11 @@ from support.objects.devices import (
     N1,
     N2,
     Manifest,
+    allocated,
     claim,
     device,
     device_objects,
     gpus,
-    holding,
     pool,
     request,
     resource,
@@ -62,7 +62,7 @@ def answer(cycle: DeviceCycle, asking: Claimant, node: NodeFacts) -> NodeResult:
 
 
 def reserved(*pods: str) -> Manifest:
-    held = holding("c", "d0")
+    held = allocated("c", "d0")
     held["status"]["reservedFor"] = [{"resource": "pods", "name": name, "uid": name} for name in pods]
     return held
 
@@ -76,7 +76,9 @@ def reserved(*pods: str) -> Manifest:
         ((("e", "c"),), "ResourceClaim default/c was not created for pod default/p (pod is not owner)"),
     ],
 )
-def test_a_pod_is_held_until_its_own_claim_is_made(generated: ClaimStatuses, expected: str | None) -> None:
+def test_pre_enqueue_gates_a_pod_until_its_generated_claim_exists(
+    generated: ClaimStatuses, expected: str | None
+) -> None:
     asking = pod("p")._replace(entries=(ClaimEntry("e", template="t"),), generated=generated)
     assert PLUGIN.pre_enqueue(asking, cluster(claim("c"))) == expected
 
@@ -92,7 +94,7 @@ def test_later_pods_see_a_reservation_until_it_is_undone() -> None:
 
 
 @pytest.mark.parametrize(("reach", "local"), [({}, True), ({"nodeName": None, "allNodes": True}, False)])
-def test_a_reservation_says_whether_it_affects_other_nodes(reach: Manifest, local: bool) -> None:
+def test_reservation_is_node_local_unless_devices_serve_all_nodes(reach: Manifest, local: bool) -> None:
     assert (
         PLUGIN.begin_cycle(cluster(pool(gpus(1), **reach), claim("c"))).reserve(pod("p", "c"), N1).local
         is local
@@ -120,14 +122,16 @@ def test_earlier_alternatives_score_higher() -> None:
 
 
 @pytest.mark.parametrize(("consumers", "given_back"), [((), True), (("p",), True), (("p", "q"), False)])
-def test_only_an_unused_claim_is_given_back(consumers: tuple[str, ...], given_back: bool) -> None:
+def test_post_filter_deallocates_only_claims_no_other_pod_uses(
+    consumers: tuple[str, ...], given_back: bool
+) -> None:
     event = PLUGIN.begin_cycle(cluster(reserved(*consumers))).post_filter(pod("p", "c"), [N2])
     assert event == (ev.DevicesDeallocated(claim="default/c") if given_back else None)
 
 
-def test_binding_waits_for_the_driver() -> None:
+def test_binding_waits_for_device_conditions_and_fails_on_failure_ones() -> None:
     def waits_for(condition: str, status: str) -> str | None:
-        held = holding("c", "d0", bindingConditions=["Ready"], bindingFailureConditions=["Failed"])
+        held = allocated("c", "d0", bindingConditions=["Ready"], bindingFailureConditions=["Failed"])
         conditions = [{"type": condition, "status": status}]
         held["status"]["devices"] = [
             {"driver": DRIVER, "pool": "n1", "device": "d0", "conditions": conditions}
@@ -144,7 +148,9 @@ def test_binding_waits_for_the_driver() -> None:
     ("init", "expected"),
     [(2, {"container-1-request-1": 2}), (3, {"container-0-request-0": 1, "container-1-request-1": 2})],
 )
-def test_an_init_container_uses_the_devices_of_later_ones(init: int, expected: dict[str, int]) -> None:
+def test_init_container_reuses_extended_devices_of_later_containers(
+    init: int, expected: dict[str, int]
+) -> None:
     requests = (
         ContainerRequest("init", 0, 0, GPU, init, ends_early=True),
         ContainerRequest("main", 1, 1, GPU, 2),
@@ -163,7 +169,7 @@ def test_the_claim_for_extended_resources_is_made_once() -> None:
     assert list(again.reserve(asking, N1).events) == rest
 
 
-def test_the_newest_class_serves_an_extended_resource() -> None:
+def test_newest_device_class_serves_an_extended_resource() -> None:
     years = {"a": 2025, "c": 2026, "b": 2026}
     metadata = (
         {"name": name, "creationTimestamp": f"{year}-01-01T00:00:00Z"} for name, year in years.items()

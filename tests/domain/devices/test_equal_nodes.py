@@ -1,4 +1,4 @@
-"""Nodes share one search only if it cannot tell them apart."""
+"""Nodes share one device search only if they are equivalent for it."""
 
 import pytest
 
@@ -9,10 +9,10 @@ from support.objects.devices import (
     N1,
     N2,
     Manifest,
+    allocated,
     claim,
     device,
     device_objects,
-    holding,
     model_is,
     outcome,
     pool,
@@ -50,11 +50,11 @@ def _with_slots(node: str, slots: str) -> Manifest:
 def _with_share(node: str, amount: str) -> list[Manifest]:
     return [
         pool([SHARED], node),
-        holding(node, "d0", pool=node, shareID="1", consumedCapacity={"memory": amount}),
+        allocated(node, "d0", pool=node, shareID="1", consumedCapacity={"memory": amount}),
     ]
 
 
-def test_strings_which_no_claim_reads_make_no_difference() -> None:
+def test_attributes_that_no_claim_reads_do_not_change_the_node_key() -> None:
     assert _are_equal(pool([B]), _selecting(f'device.driver == "{DRIVER}"')) == (True, True)
 
 
@@ -73,7 +73,7 @@ DIFFERENCES: dict[str, list[Manifest]] = {
         _with_version("n2", "x"),
         _selecting(f'has(device.attributes["{DRIVER}"].v)'),
     ],
-    "holder": [holding("other", "d0")],
+    "holder": [allocated("other", "d0")],
     "size of a share": [*_with_share("n1", "0"), *_with_share("n2", "1")],
     "counters": [_with_slots("n1", "0"), _with_slots("n2", "1")],
     "taint": [pool([{**A, "taints": [TAINT]}])],
@@ -86,7 +86,7 @@ DIFFERENCES: dict[str, list[Manifest]] = {
 
 
 @pytest.mark.parametrize("manifests", DIFFERENCES.values(), ids=list(DIFFERENCES))
-def test_what_changes_the_outcome_changes_the_key(manifests: list[Manifest]) -> None:
+def test_nodes_with_different_allocation_outcomes_get_different_keys(manifests: list[Manifest]) -> None:
     assert _are_equal(*manifests) == (False, False)
 
 
@@ -102,5 +102,7 @@ def test_what_changes_the_outcome_changes_the_key(manifests: list[Manifest]) -> 
         ('[device].exists(one, one.attributes["d"].a == "")', None),
     ],
 )
-def test_the_attributes_of_a_selector(expression: str, expected: set[str] | None) -> None:
+def test_selector_lists_the_attributes_it_reads_or_none_if_dynamic(
+    expression: str, expected: set[str] | None
+) -> None:
     assert compile_selector(expression).attributes_read == expected

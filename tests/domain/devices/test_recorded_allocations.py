@@ -7,13 +7,13 @@ from pathlib import Path
 from ganger.domain.devices.allocator import AllocationError
 from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.kube.node_facts import NodeFacts, node_facts
-from support.objects.devices import Manifest, device_objects, holding, search
+from support.objects.devices import Manifest, allocated, device_objects, search
 
 RECORDED = Path(__file__).parents[2] / "storage" / "recorded" / "allocations.jsonl.gz"
 KINDS = {"classes": "DeviceClass", "slices": "ResourceSlice", "claims": "ResourceClaim"}
 
 
-def test_all_answers_are_equal() -> None:
+def test_allocator_matches_kubernetes_on_all_600_recorded_problems() -> None:
     problems = [json.loads(line) for line in gzip.decompress(RECORDED.read_bytes()).splitlines()]
     assert len(problems) == 600
     for line, problem in enumerate(problems, 1):
@@ -26,7 +26,7 @@ def _objects(problem: Manifest) -> DeviceObjects:
     return device_objects(
         *({"kind": kind, **manifest} for field, kind in KINDS.items() for manifest in problem[field]),
         *(
-            holding(f"holder-{number}", name, driver=driver, pool=pool)
+            allocated(f"holder-{number}", name, driver=driver, pool=pool)
             for number, (driver, pool, name) in enumerate(problem["allocated"])
         ),
     )

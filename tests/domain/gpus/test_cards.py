@@ -19,7 +19,7 @@ GKE = "cloud.google.com/gke-"
     f"{GPU} {GPU}.shared nvidia.com/mig-1g.5gb amd.com/cpx_nps4 google.com/tpu huawei.com/Ascend910 "
     "habana.ai/gaudi aws.amazon.com/neuron gpu.intel.com/i915 volcano.sh/vgpu-number".split(),
 )
-def test_names_of_gpus(name):
+def test_is_gpu_accepts_accelerator_resource_names_of_all_vendors(name):
     assert is_gpu(name)
 
 
@@ -28,7 +28,7 @@ def test_names_of_gpus(name):
     "smarter-devices/uinput example.com/output rdma/gpudirect example.com/transcendent nvidia.com/gpumem "
     "nvidia.com/gpucores aliyun.com/gpu-mem gpu.intel.com/millicores aws.amazon.com/neuroncore".split(),
 )
-def test_names_of_other_devices_and_of_parts_of_gpus(name):
+def test_is_gpu_rejects_other_devices_and_gpu_memory_or_core_resources(name):
     assert not is_gpu(name)
 
 
@@ -72,7 +72,7 @@ def test_names_of_other_devices_and_of_parts_of_gpus(name):
         ),
     ],
 )
-def test_the_cards_of_a_node(labels, offers, total, model):
+def test_physical_gpu_count_and_model_follow_from_labels_and_resources(labels, offers, total, model):
     cards = node_cards(labels, offers)
     assert (Fraction(cards.total, CARD), cards.model) == (total, model)
     assert all(share.known for _, share in cards.shares)
@@ -83,11 +83,11 @@ def test_the_cards_of_a_node(labels, offers, total, model):
     f"{GPU}.shared volcano.sh/vgpu-number aliyun.com/gpu-mem nvidia.com/mig-x nvidia.com/mig-1g.24gb "
     "amd.com/cpx_nps4 aws.amazon.com/neuroncore".split(),
 )
-def test_a_share_that_no_label_tells_is_not_known(name):
+def test_card_share_of_a_partial_gpu_resource_is_unknown_without_labels(name):
     assert not node_cards({}, {name: 8}).share_of_resource(name).known
 
 
-def test_figures_for_people_and_for_integer_fields():
+def test_card_shares_convert_to_decimals_and_rounded_up_integers():
     figures = [
         (to_card_count(each), ceil_to_cards(each)) for each in (0, CARD // 7, 2 * CARD, 2 * CARD + CARD // 2)
     ]
@@ -119,12 +119,12 @@ def test_a_card_that_is_offered_in_several_partitions_counts_once():
     assert ([each.gpus for each in found], count_device_gpus(found)) == ([CARD, CARD // 2, CARD // 7], CARD)
 
 
-def test_devices_with_one_address_are_one_card():
+def test_devices_with_the_same_pci_address_count_as_one_card():
     found = _of_pool(*(devices.device(name, **_texts(pciBusID=at)) for name, at in ("a1", "b1", "c2")))
     assert count_device_gpus(found) == 2 * CARD
 
 
-def test_a_claim_has_the_part_of_a_device_that_it_consumes():
+def test_claims_card_share_is_proportional_to_consumed_capacity():
     (found,) = _of_pool(devices.device("d", capacity={"memory": {"value": "80Gi"}}))
     names = {"request": "r", "driver": devices.DRIVER, "pool": "n1", "device": "d"}
     assert (

@@ -39,7 +39,7 @@ def test_a_location_without_secrets_is_unchanged(location):
         ("host=a password = 'se cret' dbname=db", "host=a password =***"),
     ],
 )
-def test_what_is_hidden(location, expected):
+def test_passwords_and_tokens_in_urls_and_dsns_are_masked(location, expected):
     assert mask_secrets(location) == expected
 
 

@@ -26,7 +26,9 @@ from ganger.domain.kube.wording import compress_names
         pytest.param(["n1.a", "n2.b"], ("n1.a", "n2.b"), id="another end"),
     ],
 )
-def test_runs_of_numbers_are_one(names: list[str], expected: tuple[str, ...]) -> None:
+def test_consecutively_numbered_node_names_compress_to_a_range(
+    names: list[str], expected: tuple[str, ...]
+) -> None:
     assert compress_names(names) == expected
 
 
@@ -34,7 +36,7 @@ NAMES = st.lists(st.from_regex(r"[ab]-?[0-9]{1,3}[xy]?", fullmatch=True), unique
 
 
 @given(NAMES)
-def test_nothing_is_lost(names: list[str]) -> None:
+def test_compressed_node_names_expand_back_to_the_original_list(names: list[str]) -> None:
     expanded: list[str] = []
     for text in compress_names(names):
         run = re.fullmatch(r"(.*)\[(\d+)-(\d+)\](.*)", text)

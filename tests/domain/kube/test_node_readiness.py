@@ -15,7 +15,7 @@ NOT_READY = Taint("node.kubernetes.io/not-ready", "", "NoSchedule")
         pytest.param(None, [Taint("pool", "a", "NoSchedule")], True, id="another taint"),
     ],
 )
-def test_the_condition_comes_before_the_taints(
+def test_ready_condition_takes_precedence_over_the_not_ready_taint(
     status: str | None, taints: list[Taint], expected: bool
 ) -> None:
     conditions = [{"type": "DiskPressure", "status": "False"}]

@@ -64,11 +64,13 @@ def read(**fields: Any) -> PodTerm:
         ),
     ],
 )
-def test_a_term_is_read_with_its_pod(fields: Manifest, expected: PodTerm) -> None:
+def test_affinity_term_resolves_namespace_and_label_keys_from_its_pod(
+    fields: Manifest, expected: PodTerm
+) -> None:
     assert read(**fields) == expected
 
 
-def test_dislike_is_a_negative_weight() -> None:
+def test_preferred_anti_affinity_gets_a_negative_weight() -> None:
     rules = {PREFERRED: [{"weight": 7, "podAffinityTerm": term()}]}
     peer = peer_of({"affinity": {"podAffinity": rules, "podAntiAffinity": rules}}, "here", {})
     assert peer.terms is not None
@@ -114,7 +116,7 @@ def test_dislike_is_a_negative_weight() -> None:
         pytest.param({"labelSelector": {}}, "here", {}, True, id="an empty one everything"),
     ],
 )
-def test_whom_a_term_is_about(
+def test_affinity_term_matches_pods_by_namespace_and_labels(
     fields: Manifest, namespace: str, labels: dict[str, str], expected: bool
 ) -> None:
     peer = Peer(namespace=namespace, labels=tuple(labels.items()))
@@ -131,13 +133,15 @@ def test_whom_a_term_is_about(
         pytest.param({"operator": "DoesNotExist"}, False, True, id="does not exist"),
     ],
 )
-def test_operators(expression: Manifest, with_app: bool, without: bool) -> None:
+def test_label_selector_operators_match_present_and_absent_labels(
+    expression: Manifest, with_app: bool, without: bool
+) -> None:
     selector = parse_selector({"matchExpressions": [{"key": "app", **expression}]})
     assert selects_labels(selector, {"app": "web"}) is with_app
     assert selects_labels(selector, {}) is without
 
 
-def test_equal_selectors_are_equal() -> None:
+def test_equivalent_label_selectors_normalize_to_the_same_value() -> None:
     written = {
         "matchLabels": {"a": "1"},
         "matchExpressions": [{"key": "a", "operator": "In", "values": ["1"]}],
@@ -154,7 +158,9 @@ def test_equal_selectors_are_equal() -> None:
         pytest.param(Peer(namespace="here", labels=(("app", "web"),), leaving=True), False, id="leaving"),
     ],
 )
-def test_whom_a_spread_counts(peer: Peer, expected: bool) -> None:
+def test_spread_counts_only_matching_non_terminating_pods_in_its_namespace(
+    peer: Peer, expected: bool
+) -> None:
     (constraint,) = spread_constraints_of(
         {"topologySpreadConstraints": [term(maxSkew=1, whenUnsatisfiable="DoNotSchedule")]}, LABELS
     )
@@ -170,14 +176,14 @@ def test_whom_a_spread_counts(peer: Peer, expected: bool) -> None:
         pytest.param({"labelSelector": {}, "matchLabelKeys": ["none"]}, False, id="with a key that it lacks"),
     ],
 )
-def test_a_spread_over_all_counts_no_pod(fields: Manifest, expected: bool) -> None:
+def test_spread_constraint_with_an_empty_selector_counts_no_pod(fields: Manifest, expected: bool) -> None:
     written = term(maxSkew=1, whenUnsatisfiable="DoNotSchedule", **fields)
     (constraint,) = spread_constraints_of({"topologySpreadConstraints": [written]}, LABELS)
     twin = Peer(namespace="here", labels=tuple(LABELS.items()))
     assert counts_for_spread(constraint, "here", twin) is expected
 
 
-def test_a_spread_has_defaults() -> None:
+def test_spread_constraint_gets_default_min_domains_and_node_policies() -> None:
     written = term(maxSkew=2, whenUnsatisfiable="ScheduleAnyway", matchLabelKeys=["version"])
     (constraint,) = spread_constraints_of({"topologySpreadConstraints": [written]}, LABELS)
     assert not constraint.hard

@@ -88,7 +88,7 @@ def exactly(number: str, suffix: str) -> Fraction:
         (Decimal("1E+3"), "1e3"),
     ],
 )
-def test_canonical_form(text: str | int | Decimal, canonical: str) -> None:
+def test_quantities_are_canonicalized_as_by_the_api_server(text: str | int | Decimal, canonical: str) -> None:
     assert canonical_quantity(text) == canonical
 
 
@@ -105,7 +105,9 @@ def test_canonical_form(text: str | int | Decimal, canonical: str) -> None:
         ("9223372036854775807", 9223372036854775807000, 9223372036854775807, "9223372036854775807"),
     ],
 )
-def test_units_round_up(text: str, in_milli: int, in_whole: int, stored: str) -> None:
+def test_quantities_round_up_to_milli_and_whole_units(
+    text: str, in_milli: int, in_whole: int, stored: str
+) -> None:
     assert (to_milli(text), to_whole_units(text), canonical_amount(text)) == (in_milli, in_whole, stored)
 
 
@@ -134,7 +136,7 @@ def test_units_round_up(text: str, in_milli: int, in_whole: int, stored: str) ->
         ("1e" + "9" * 5000, SUFFIX_WRONG),
     ],
 )
-def test_what_is_no_quantity(text: str, complaint: str) -> None:
+def test_malformed_quantity_raises_a_format_or_suffix_error(text: str, complaint: str) -> None:
     with pytest.raises(ValueError, match=f"^{re.escape(complaint)}$"):
         parse_quantity(text)
 
@@ -148,35 +150,37 @@ def test_what_is_no_quantity(text: str, complaint: str) -> None:
         pytest.param(["0e999999999"], 0, id="zero"),
     ],
 )
-def test_a_quantity_of_any_size_is_read(texts: list[str], amount: Fraction) -> None:
+def test_extreme_quantities_parse_and_are_clamped_to_the_supported_range(
+    texts: list[str], amount: Fraction
+) -> None:
     for text in texts:
         assert parse_quantity(text) == -parse_quantity(f"-{text}") == amount
         assert parse_quantity(canonical_quantity(text)) == amount
 
 
 @given(numbers, suffixes)
-def test_the_amount_is_that_of_the_notation_rounded_up_to_nano(number: str, suffix: str) -> None:
+def test_parsed_quantity_is_exact_but_rounded_away_from_zero_to_nano(number: str, suffix: str) -> None:
     exact = exactly(number, suffix) * 10**9
     away = -(-abs(exact).numerator // abs(exact).denominator)
     assert parse_quantity(number + suffix) * 10**9 == (away if exact >= 0 else -away)
 
 
 @given(quantities)
-def test_the_canonical_form_is_the_same_amount_and_its_own_canonical_form(text: str) -> None:
+def test_canonicalizing_a_quantity_preserves_its_value_and_is_idempotent(text: str) -> None:
     canonical = canonical_quantity(text)
     assert parse_quantity(canonical) == parse_quantity(text)
     assert canonical_quantity(canonical) == canonical
 
 
 @given(quantities)
-def test_units_are_ceilings(text: str) -> None:
+def test_milli_and_whole_are_ceilings_of_any_quantity(text: str) -> None:
     exact = parse_quantity(text)
     assert 0 <= to_milli(text) - exact * 1000 < 1
     assert 0 <= to_whole_units(text) - exact < 1
 
 
 @given(quantities)
-def test_what_is_stored_is_the_next_thousandth_away_from_zero(text: str) -> None:
+def test_stored_amount_is_rounded_away_from_zero_to_a_thousandth(text: str) -> None:
     exact, stored = parse_quantity(text), parse_quantity(canonical_amount(text))
     assert (stored * 1000).denominator == 1
     assert 0 <= (abs(stored) - abs(exact)) * 1000 < 1
@@ -184,7 +188,7 @@ def test_what_is_stored_is_the_next_thousandth_away_from_zero(text: str) -> None
 
 
 @given(st.text(max_size=12))
-def test_any_text_is_an_amount_or_refused(text: str) -> None:
+def test_any_text_parses_or_raises_a_known_quantity_error(text: str) -> None:
     complaint = None
     try:
         parse_quantity(text)

@@ -31,22 +31,24 @@ GIB = 2**30
         ("nvidia.com/gpu", str(2**70), str(2**70)),
     ],
 )
-def test_an_amount(resource: str, amount: int | str, text: str) -> None:
+def test_resource_amounts_are_rounded_and_formatted_in_readable_units(
+    resource: str, amount: int | str, text: str
+) -> None:
     assert format_amount(resource, amount) == text
 
 
-def test_amounts_that_differ_look_different() -> None:
+def test_nearly_equal_amounts_are_printed_exactly_so_they_differ() -> None:
     assert format_amount_pair("memory", 16 * GIB, 16 * GIB - 1024) == ("16Gi", "16777215Ki")
     assert format_amount_pair("memory", 16 * GIB, 8 * GIB) == ("16 GiB", "8 GiB")
 
 
-def test_a_quantity() -> None:
+def test_quantity_strings_are_formatted_in_readable_units() -> None:
     assert [readable_quantity("cpu", "191150m"), readable_quantity("memory", "1800Gi")] == [
         "191.2",
         "1800 GiB",
     ]
 
 
-def test_what_is_scarce_comes_first() -> None:
+def test_resources_sort_gpus_first_then_devices_then_cpu_and_memory() -> None:
     names = ["cpu", "aws.amazon.com/efa", "memory", "nvidia.com/gpu"]
     assert sorted(names, key=gpus_first_key) == ["nvidia.com/gpu", "aws.amazon.com/efa", "cpu", "memory"]

@@ -76,7 +76,9 @@ def sidecar(**requests: Any) -> Manifest:
         ),
     ],
 )
-def test_effective_requests(spec: Manifest, expected: dict[str, int]) -> None:
+def test_effective_requests_combine_containers_sidecars_init_and_overhead(
+    spec: Manifest, expected: dict[str, int]
+) -> None:
     assert effective_requests(spec) == expected
 
 
@@ -99,20 +101,22 @@ def test_effective_requests(spec: Manifest, expected: dict[str, int]) -> None:
         ),
     ],
 )
-def test_what_is_not_stated_counts_in_scores(spec: Manifest, cpu: int, memory: int) -> None:
+def test_missing_cpu_and_memory_requests_get_defaults_for_scoring(
+    spec: Manifest, cpu: int, memory: int
+) -> None:
     scored = effective_requests(spec, unstated=DEFAULT_SCORED_REQUESTS)
     assert (scored.get("cpu", 0), scored.get("memory", 0)) == (cpu, memory)
 
 
 @given(pods())
-def test_effective_requests_follow_the_rules(pod: Manifest) -> None:
+def test_effective_requests_match_the_reference_for_any_pod(pod: Manifest) -> None:
     assert effective_requests(pod["spec"]) == requested(pod)
     scored = effective_requests(pod["spec"], unstated=DEFAULT_SCORED_REQUESTS)
     expected = requested_when_scored(pod)
     assert {name: scored.get(name, 0) for name in expected} == expected
 
 
-def test_amounts_are_in_base_units() -> None:
+def test_amounts_are_converted_to_millicores_bytes_and_counts() -> None:
     assert parse_amounts({"memory": "1.5Ki", "cpu": "1.5", "pods": 110}) == {
         "cpu": 1500,
         "memory": 1536,

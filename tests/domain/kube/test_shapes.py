@@ -18,7 +18,7 @@ POD_TERM = {"labelSelector": {}, "topologyKey": "zone"}
 
 
 @given(pods())
-def test_a_shape_survives_being_stored(manifest: Manifest) -> None:
+def test_pod_shape_round_trips_through_msgpack_and_json(manifest: Manifest) -> None:
     shape = shape_of(manifest["spec"])
     for codec in (msgspec.msgpack, msgspec.json):
         again = codec.decode(codec.encode(shape), type=PodShape)
@@ -129,7 +129,9 @@ def test_a_shape_survives_being_stored(manifest: Manifest) -> None:
         pytest.param({"nodeName": "n1"}, "node_name", None, id="the node that it has is no part"),
     ],
 )
-def test_shape_of(spec: Manifest, field: str, expected: Any) -> None:
+def test_shape_of_extracts_normalized_scheduling_fields_from_a_pod_spec(
+    spec: Manifest, field: str, expected: Any
+) -> None:
     assert getattr(shape_of(spec), field) == expected
 
 
@@ -139,5 +141,5 @@ def test_requests_are_sorted_and_in_base_units() -> None:
     assert (shape.requested("cpu"), shape.requested(GPU)) == (1500, 0)
 
 
-def test_a_request_for_slots_is_no_request() -> None:
+def test_container_request_for_the_pods_resource_is_ignored() -> None:
     assert shape_of({"containers": [{"resources": {"requests": {"pods": "5"}}}]}).requests == ()

@@ -24,7 +24,7 @@ def taint(text):
 
 
 @pytest.mark.parametrize("text", FAULTS.split())
-def test_a_fault_is_never_tolerated(text):
+def test_health_taints_are_classified_as_faults_not_to_be_tolerated(text):
     assert (reports_fault(taint(text)), is_safe_to_tolerate(taint(text))) == (True, False)
 
 

@@ -21,11 +21,13 @@ GPU = Taint("dedicated", "gpu", "NoSchedule")
         pytest.param(Toleration("other", "Exists", "", ""), GPU, False, id="another key"),
     ],
 )
-def test_tolerated(toleration: Toleration, taint: Taint, expected: bool) -> None:
+def test_toleration_matches_a_taint_by_key_operator_value_and_effect(
+    toleration: Toleration, taint: Taint, expected: bool
+) -> None:
     assert is_taint_tolerated(taint, [toleration]) is expected
 
 
-def test_one_of_several_is_enough() -> None:
+def test_one_matching_toleration_among_several_tolerates_a_taint() -> None:
     assert is_taint_tolerated(
         GPU, [parse_toleration({"key": "other"}), parse_toleration({"operator": "Exists"})]
     )

@@ -1,4 +1,4 @@
-"""Uids: whatever is kept is the text that came."""
+"""UIDs: the stored form always converts back to the original text."""
 
 from uuid import NAMESPACE_URL, UUID, uuid5
 
@@ -12,13 +12,13 @@ UUID_TEXT = "0f3b8a52-9c1d-4e7f-8a6b-00c2d4e6f801"
 
 
 @given(st.uuids())
-def test_a_uuid_is_kept_as_its_bytes(uuid: UUID) -> None:
+def test_canonical_uuid_is_stored_as_its_bytes(uuid: UUID) -> None:
     assert pack_uid(str(uuid)) == uuid.bytes
     assert unpack_uid(uuid.bytes) == str(uuid)
 
 
 @given(st.text() | st.from_regex(r"[0-9a-fA-F-]{36}", fullmatch=True))
-def test_any_text_comes_back_as_it_was(uid: str) -> None:
+def test_any_uid_string_round_trips_through_its_stored_form(uid: str) -> None:
     assert unpack_uid(pack_uid(uid)) == uid
 
 
@@ -35,10 +35,10 @@ def test_any_text_comes_back_as_it_was(uid: str) -> None:
         pytest.param("ä" + UUID_TEXT[1:], id="beyond ASCII"),
     ],
 )
-def test_what_is_no_canonical_uuid_is_kept_as_text(uid: str) -> None:
+def test_uid_that_is_not_a_canonical_uuid_is_stored_as_text(uid: str) -> None:
     assert pack_uid(uid) == uid
 
 
 @given(st.text())
-def test_the_uid_for_a_name_is_that_of_the_standard_library(name):
+def test_uid_for_name_equals_the_standard_librarys_uuid5(name):
     assert uid_for_name(name) == str(uuid5(NAMESPACE_URL, name))

@@ -28,13 +28,13 @@ from support.objects.strategies import logs
     ],
     ids=lambda struct: struct.__name__,
 )
-def test_fields_stand_in_the_order_of_the_wire(struct: type[Fact]) -> None:
+def test_payload_fields_are_declared_in_sorted_order_of_json_names(struct: type[Fact]) -> None:
     names = [field.encode_name for field in msgspec.structs.fields(struct)]
     assert names == sorted(names)
 
 
 @given(logs(min_size=10))
-def test_a_payload_is_canonical_and_reads_back_the_same(log: list[Event]) -> None:
+def test_event_payloads_encode_as_canonical_json_and_round_trip(log: list[Event]) -> None:
     for event in log:
         written = draft_event(event.payload, actor="test", cause=3)
         assert written.payload == canonical_json(msgspec.json.decode(written.payload))
@@ -102,19 +102,19 @@ def test_a_payload_is_canonical_and_reads_back_the_same(log: list[Event]) -> Non
         pytest.param(ev.SchedulerConfigured(), ["Scheduler"], id="configuration"),
     ],
 )
-def test_subjects(payload: Payload, expected: list[str]) -> None:
+def test_subjects_lists_every_object_an_event_concerns(payload: Payload, expected: list[str]) -> None:
     assert list(subjects_of_event(payload)) == expected
 
 
 @pytest.mark.parametrize("payload", get_args(ObjectPayload), ids=lambda payload: payload.__name__)
-def test_kind_of_an_object_fact(payload: type[Fact]) -> None:
+def test_object_event_kind_and_subject_follow_from_its_type_name(payload: type[Fact]) -> None:
     fields = {"uid": "u"} if payload.__name__.endswith("Deleted") else {"object": msgspec.Raw(b"{}")}
     kind = kind_of(payload(key="default/a", **fields))
     assert payload.__name__ in (f"{kind}Added", f"{kind}Updated", f"{kind}Deleted")
     assert subjects_of_event(payload(key="default/a", **fields)) == (f"{kind}/default/a",)
 
 
-def test_a_field_at_its_default_is_left_out() -> None:
+def test_payload_encoding_omits_fields_at_their_default() -> None:
     assert draft_event(ev.SchedulerConfigured(), actor="user").payload == b"{}"
     assert (
         draft_event(ev.SchedulerConfigured(retry="byClock"), actor="user").payload == b'{"retry":"byClock"}'

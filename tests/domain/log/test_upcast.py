@@ -1,4 +1,4 @@
-"""Old pages of the book stay readable: proved on a type that never was, at its third version."""
+"""Events of old schema versions stay readable, tested with a made-up type at its third version."""
 
 import msgspec
 import pytest
@@ -53,13 +53,15 @@ def line(version: int, payload: object, kind: str = "GearChanged") -> bytes:
         ),
     ],
 )
-def test_a_line_of_any_version_is_read(version: int, payload: object, expected: GearChanged) -> None:
+def test_event_of_any_schema_version_is_upcast_to_the_current_one(
+    version: int, payload: object, expected: GearChanged
+) -> None:
     event = READER.decode_event("GearChanged", line(version, payload))
     assert (event.position, event.at, event.payload) == (7, 123, expected)
 
 
 @pytest.mark.parametrize("version", [1, 2], ids=str)
-def test_an_old_line_that_today_would_read_otherwise_is_still_an_old_line(version: int) -> None:
+def test_old_event_is_upcast_even_if_it_has_all_current_fields(version: int) -> None:
     """It has all of today's fields too; what counts is the version that it names."""
     old = line(version, {"car": "a", "gear": "4" if version == 1 else 4, "to": 9})
     assert READER.decode_event("GearChanged", old).payload == GearChanged(car="a", to=4, why="upcast")
@@ -102,7 +104,7 @@ def test_an_old_line_that_today_would_read_otherwise_is_still_an_old_line(versio
         ),
     ],
 )
-def test_what_cannot_be_read_is_refused_with_its_position(bad: bytes, text: str) -> None:
+def test_unreadable_event_raises_corrupt_log_with_its_position(bad: bytes, text: str) -> None:
     with pytest.raises(CorruptLog) as caught:
         READER.decode_event("GearChanged", bad)
     assert str(caught.value).startswith("position 7: ")
@@ -116,7 +118,7 @@ def test_an_unknown_type_is_refused_with_its_position() -> None:
 
 
 @pytest.mark.parametrize("damaged", [b"", b"{", b"[]", b'{"position":1}'], ids=repr)
-def test_a_line_that_is_none_is_refused(damaged: bytes) -> None:
+def test_line_that_is_not_an_event_raises_corrupt_log(damaged: bytes) -> None:
     with pytest.raises(CorruptLog, match="not an event"):
         READER.decode_event("GearChanged", damaged)
 
@@ -132,7 +134,7 @@ def test_a_line_that_is_none_is_refused(damaged: bytes) -> None:
         ),
     ],
 )
-def test_a_configuration_from_before_profiles_means_the_same(
+def test_version_1_configuration_upcasts_to_same_settings_and_default_profile(
     payload: dict, expected: SchedulerConfigured
 ) -> None:
     read = EVENT_READER.decode_event(
@@ -143,7 +145,7 @@ def test_a_configuration_from_before_profiles_means_the_same(
     assert read.profile_of("mine") == DEFAULT_PROFILE
 
 
-def test_a_policy_that_named_no_order_has_the_fair_one() -> None:
+def test_old_gpu_policy_without_an_order_upcasts_to_fair_order() -> None:
     read = EVENT_READER.decode_event(
         "SchedulerConfigured", line(4, {"gpu": {}}, kind="SchedulerConfigured")
     ).payload
@@ -151,7 +153,7 @@ def test_a_policy_that_named_no_order_has_the_fair_one() -> None:
 
 
 @given(logs(min_size=10))
-def test_the_facts_of_an_attempt_of_version_1_are_found_in_its_sentences(log: list[Event]) -> None:
+def test_upcasting_a_version_1_attempt_recovers_fields_from_its_messages(log: list[Event]) -> None:
     for event in log:
         if isinstance(event.payload, GroupAttempted):
             old = line(1, as_version_1(event.payload), kind="GroupAttempted")
@@ -167,7 +169,7 @@ def as_version_1(attempt: GroupAttempted) -> dict:
     return payload
 
 
-def test_todays_lines_need_no_upcaster() -> None:
+def test_event_of_the_current_schema_version_is_read_unchanged() -> None:
     written = draft_event(event_for_manifest(node("n")), actor="test")
     assert written.version == VERSIONS["NodeAdded"]
     event = EVENT_READER.decode_event("NodeAdded", encode_line(written, position=1, batch=1, at=0))

@@ -1,4 +1,4 @@
-"""Pods that differ only in their requests share what the facts of nodes say about them."""
+"""Pods that differ only in their requests share one cached node eligibility."""
 
 from hypothesis import given
 from msgspec.structs import replace
@@ -26,19 +26,19 @@ def eligibility_by_memory(profile, mebibytes):
     return [node_eligibility(usage, shape_of(pod("p", memory=f"{each}Mi")["spec"])) for each in mebibytes]
 
 
-def test_nodes_are_not_assessed_again_for_each_size():
+def test_eligibility_is_cached_across_pods_differing_only_in_requests():
     results = eligibility_by_memory(Profile(), range(1, 2_001))
     assert len(set(map(id, results))) < 10
 
 
-def test_a_filter_of_another_package_sees_each_size():
+def test_third_party_filter_is_evaluated_for_each_request_size():
     install(OnlySmallPods())
     results = eligibility_by_memory(Profile(added_filters=(OnlySmallPods.name,)), [1, 2])
     assert [each.allowed.tolist() for each in results] == [[True], [False]]
 
 
 @given(clusters())
-def test_no_own_filter_or_score_of_facts_reads_requests(cluster):
+def test_builtin_node_fact_filters_and_scores_ignore_pod_requests(cluster):
     columns = cluster.table().usage_for_cycle().columns
     sizeless = replace(cluster.shape, requests=(), scored_cpu=0, scored_memory=0)
     for judge in (

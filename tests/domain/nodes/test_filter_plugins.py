@@ -15,7 +15,7 @@ from ganger.domain.nodes.node_columns import NodeColumns
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.registry import DEFAULT_FILTERS, FILTER_NAMES, NODE_FILTERS, SCORES
 from ganger.testing.manifests import Manifest
-from support.objects.clusters import NODES, PODS, named
+from support.objects.clusters import NODES, PODS, with_name
 
 
 class GpuNodesForGpuPods(NodeFilter):
@@ -28,7 +28,7 @@ class GpuNodesForGpuPods(NodeFilter):
         return "nvidia.com/gpu" in node.allocatable and not shape.requested("nvidia.com/gpu")
 
 
-def test_a_filter_that_looks_at_one_node_can_look_at_all() -> None:
+def test_filter_defining_only_rules_out_gives_a_verdict_for_all_nodes() -> None:
     nodes = [
         NodeFacts(name="cpu", labels={}, allocatable={"cpu": 1000}),
         NodeFacts(name="gpu", labels={}, allocatable={"nvidia.com/gpu": 8}),
@@ -45,10 +45,10 @@ def test_a_filter_that_looks_at_one_node_can_look_at_all() -> None:
     st.lists(st.sampled_from(NODES[False] + NODES[True]), min_size=1, max_size=4),
     st.sampled_from(PODS[False] + PODS[True]),
 )
-def test_the_fast_way_for_all_nodes_refuses_the_same(
+def test_vectorized_filter_refuses_the_same_nodes_as_per_node_check(
     plugin: NodeFilter, kinds: list[Manifest], wanted: Manifest
 ) -> None:
-    facts = [node_facts(named(kind, f"node-{number}")) for number, kind in enumerate(kinds)]
+    facts = [node_facts(with_name(kind, f"node-{number}")) for number, kind in enumerate(kinds)]
     shape = shape_of(wanted["spec"])
     refused = plugin.refused_nodes(NodeColumns(facts), shape)
     assert np.array_equal(refused, [plugin.rules_out(node, shape) for node in facts])
@@ -59,7 +59,7 @@ def test_every_filter_has_its_own_name() -> None:
     assert len(names) == len(set(names))
 
 
-def test_only_a_plugin_and_the_profile_know_its_name() -> None:
+def test_plugin_names_appear_only_in_plugin_profile_and_config_modules() -> None:
     """Arguments of plugins are read and written by name, too."""
     domain = Path(ganger.domain.__file__).parent
     allowed = ("nodes/plugins/", "kube/profile.py", "admission/configuration/")

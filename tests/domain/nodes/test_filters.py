@@ -22,7 +22,7 @@ NOT_NAMED = "node(s) didn't satisfy plugin(s) [NodeAffinity]"
 NO_MATCH = "node(s) didn't match Pod's node affinity/selector"
 
 
-def room_of(
+def usage_of(
     nodes: list[Manifest],
     bound: list[tuple[str, Manifest]] | None = None,
     profile: Profile = DEFAULT_PROFILE,
@@ -67,7 +67,7 @@ def expression(operator: str, *values: str, key: str = "size") -> Manifest:
         ),
     ],
 )
-def test_matching(term: Manifest, expected: list[str]) -> None:
+def test_node_selector_terms_match_nodes_by_operator_and_field(term: Manifest, expected: list[str]) -> None:
     sizes = {"none": None, "seven": "7", "ten": "10", "xl": "xl"}
     columns = NodeColumns(
         node_facts(node(name, labels={} if size is None else {"size": size})) for name, size in sizes.items()
@@ -101,15 +101,17 @@ def named(*terms: list[str]) -> Manifest:
         pytest.param(named(["n1"], []), None, {NO_MATCH: 2}, id="a term without names looks at all nodes"),
     ],
 )
-def test_nodes_by_name(affinity: Manifest, prefilter: str | None, counts: dict[str, int]) -> None:
-    usage = room_of([node("n1"), node("n2"), node("n3")])
+def test_affinity_on_metadata_name_prefilters_nodes_or_reports_conflict(
+    affinity: Manifest, prefilter: str | None, counts: dict[str, int]
+) -> None:
+    usage = usage_of([node("n1"), node("n2"), node("n3")])
     shape = Cluster([], [], pod("a", affinity=affinity)).shape
     evaluation = run_filters(usage, shape)
     assert (evaluation.prefilter, evaluation.counts_by_reason()) == (prefilter, counts)
 
 
-def test_a_node_asked_for_by_name() -> None:
-    usage = room_of([node("n1"), node("n2")])
+def test_node_name_filter_rejects_all_other_nodes_as_unresolvable() -> None:
+    usage = usage_of([node("n1"), node("n2")])
     shape = msgspec.structs.replace(Cluster([], [], pod("a")).shape, node_name="n2")
     evaluation = run_filters(usage, shape)
     assert evaluation.counts_by_reason() == {"node(s) didn't match the requested node name": 1}
@@ -133,17 +135,19 @@ def port(number: int = 80, **fields: Any) -> Manifest:
         pytest.param(port(), port(hostIP="10.0.0.1"), False, id="all addresses are wanted"),
     ],
 )
-def test_host_ports(wanted: Manifest, taken: Manifest, free: bool) -> None:
+def test_host_ports_conflict_only_on_same_port_protocol_and_address(
+    wanted: Manifest, taken: Manifest, free: bool
+) -> None:
     first, second = pod("a"), pod("b")
     first["spec"]["containers"][0]["ports"] = [taken]
     second["spec"]["containers"][0]["ports"] = [wanted]
-    usage = room_of([node("n1"), node("n2")], [("n1", first)])
+    usage = usage_of([node("n1"), node("n2")], [("n1", first)])
     evaluation = run_filters(usage, Cluster([], [], second).shape)
     assert evaluation.feasible.tolist() == [free, True]
     assert not evaluation.unresolvable.any()
 
 
-def test_the_first_filter_that_refuses_is_heard() -> None:
+def test_each_node_reports_only_reasons_of_its_first_failing_filter() -> None:
     taint = {"key": "k", "value": "", "effect": "NoSchedule"}
     nodes = [
         node("n1", cpu="1", memory="1Gi", pods=0),
@@ -152,7 +156,7 @@ def test_the_first_filter_that_refuses_is_heard() -> None:
         node("n4", cpu="2"),
         node("n5"),
     ]
-    usage = room_of(nodes, [("n4", pod("b", cpu=1000))])
+    usage = usage_of(nodes, [("n4", pod("b", cpu=1000))])
     evaluation = run_filters(usage, Cluster([], [], pod("a", cpu=2000, memory="2Gi")).shape)
     assert evaluation.counts_by_reason() == {
         "node(s) were unschedulable": 1,
@@ -230,41 +234,43 @@ HOSTED = {"kubernetes.io/hostname": "n1"}
         ),
     ],
 )
-def test_a_filter_that_is_off_lets_pods_through(
+def test_disabling_a_filter_admits_the_pods_it_rejected(
     plugin: str, machine: Manifest, bound: list[Manifest], wanted: Manifest
 ) -> None:
     on_n1 = [("n1", each) for each in bound]
     cluster = Cluster([machine], on_n1, wanted)
     shape = cluster.shape
-    assert not feasible_nodes(room_of([machine], on_n1), shape).any()
+    assert not feasible_nodes(usage_of([machine], on_n1), shape).any()
     others_off = tuple(name for name in FILTER_NAMES if name != plugin)
-    assert not feasible_nodes(room_of([machine], on_n1, Profile(disabled_filters=others_off)), shape).any()
+    assert not feasible_nodes(usage_of([machine], on_n1, Profile(disabled_filters=others_off)), shape).any()
 
-    usage = room_of([machine], on_n1, Profile(disabled_filters=(plugin,)))
+    usage = usage_of([machine], on_n1, Profile(disabled_filters=(plugin,)))
     assert feasible_nodes(usage, shape).tolist() == run_filters(usage, shape).feasible.tolist() == [True]
     assert fits_on_node(usage, shape, 0)
     assert place_pods(usage, shape, 1) == [0]
 
 
-def test_a_pod_may_be_elsewhere_than_it_names_without_node_name() -> None:
+def test_disabling_node_name_filter_lets_a_pod_fit_on_other_nodes() -> None:
     shape = msgspec.structs.replace(Cluster([], [], pod("a")).shape, node_name="n2")
-    assert not feasible_nodes(room_of([node("n1")]), shape).any()
-    assert feasible_nodes(room_of([node("n1")], profile=Profile(disabled_filters=("NodeName",))), shape).all()
+    assert not feasible_nodes(usage_of([node("n1")]), shape).any()
+    assert feasible_nodes(
+        usage_of([node("n1")], profile=Profile(disabled_filters=("NodeName",))), shape
+    ).all()
 
 
-def test_terms_that_contradict_each_other_do_not_matter_without_node_affinity() -> None:
+def test_conflicting_terms_are_ignored_if_node_affinity_is_disabled() -> None:
     fields = [{"key": "metadata.name", "operator": "In", "values": [name]} for name in ("n1", "n2")]
     term = {"nodeSelectorTerms": [{"matchFields": fields}]}
     affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": term}}
     shape = Cluster([], [], pod("a", affinity=affinity)).shape
-    assert run_filters(room_of([node("n1")]), shape).prefilter is not None
-    off = run_filters(room_of([node("n1")], profile=Profile(disabled_filters=("NodeAffinity",))), shape)
+    assert run_filters(usage_of([node("n1")]), shape).prefilter is not None
+    off = run_filters(usage_of([node("n1")], profile=Profile(disabled_filters=("NodeAffinity",))), shape)
     assert (off.prefilter, off.feasible.tolist()) == (None, [True])
 
 
 def test_pods_that_outgrow_int64_together_are_counted_exactly() -> None:
     """Without NodeResourcesFit a node takes more than it has, as often as it is asked to."""
-    usage = room_of([node("n1", memory="64Pi")], profile=Profile(disabled_filters=("NodeResourcesFit",)))
+    usage = usage_of([node("n1", memory="64Pi")], profile=Profile(disabled_filters=("NodeResourcesFit",)))
     shape = Cluster([], [], pod("a", memory="64Pi")).shape
     assert len(place_pods(usage, shape, 200)) == 200
     assert usage.used[usage.columns.column["memory"]].tolist() == [200 * 2**56]

@@ -1,4 +1,4 @@
-"""Placing is the plain loop, only faster; and the plain loop is what the rules say."""
+"""`place_pods` gives the same nodes as a naive Pod-by-Pod loop, and as the reference implementation."""
 
 import random
 from typing import Any
@@ -20,17 +20,17 @@ from ganger.domain.scheduling.placement_score import DomainUsage
 from ganger.domain.scheduling.survey_domains import PodCapacity
 from ganger.domain.state.stored_manifests import node_facts
 from ganger.testing.profiles import profiles
-from support.comparing.placing import check_filters, check_scores, place_by_the_rules, place_plainly
+from support.comparing.placing import check_filters, check_scores, place_by_reference, place_one_by_one
 from support.objects.build import node, pod
-from support.objects.clusters import ZONE, Cluster, Manifest, clusters, the_peer
+from support.objects.clusters import ZONE, Cluster, Manifest, clusters, pod_peer
 
 MANY = settings(max_examples=2 * settings().max_examples)
 
 PREFER_OTHERS = {"key": "old", "value": "", "effect": "PreferNoSchedule"}
 
 
-def preferred_counts(**weights: int) -> Manifest:
-    """An affinity that prefers zones, each by its weight."""
+def zone_preferences(**weights: int) -> Manifest:
+    """Return a node affinity that prefers each zone by its weight."""
     terms = [
         {
             "weight": weight,
@@ -48,19 +48,19 @@ def with_host_port(manifest: Manifest) -> Manifest:
 
 @MANY
 @given(clusters(), st.integers(0, 40))
-def test_placing_is_the_plain_loop(cluster: Cluster, count: int) -> None:
+def test_place_picks_same_nodes_as_naive_loop(cluster: Cluster, count: int) -> None:
     table = cluster.table()
     usage, plain = table.usage_for_cycle(), table.usage_for_cycle()
-    assert place_pods(usage, cluster.shape, count) == place_plainly(plain, cluster.shape, count)
+    assert place_pods(usage, cluster.shape, count) == place_one_by_one(plain, cluster.shape, count)
     assert np.array_equal(usage.used, plain.used)
 
 
 @MANY
 @given(clusters(), st.lists(clusters(), min_size=1, max_size=3), st.data())
-def test_shapes_that_take_turns_are_placed_as_by_the_plain_loop(
+def test_place_matches_naive_loop_for_interleaved_pod_shapes(
     cluster: Cluster, others: list[Cluster], data: st.DataObject
 ) -> None:
-    """Also where Pods are given up again, and room is kept for others, in between."""
+    """Also if Pods are forgotten, or capacity is reserved for others, in between."""
     table = cluster.table()
     usage, plain = table.usage_for_cycle(), table.usage_for_cycle()
     shapes = [cluster.shape, *(other.shape for other in others)]
@@ -69,7 +69,7 @@ def test_shapes_that_take_turns_are_placed_as_by_the_plain_loop(
     )
     for shape, count, then in data.draw(st.lists(turns, max_size=20), "turns"):
         rows = place_pods(usage, shape, count)
-        assert rows == place_plainly(plain, shape, count)
+        assert rows == place_one_by_one(plain, shape, count)
         for each in (usage, plain):
             for row in rows if then == "forget" else ():
                 each.forget(row, shape)
@@ -78,7 +78,7 @@ def test_shapes_that_take_turns_are_placed_as_by_the_plain_loop(
     assert np.array_equal(usage.used, plain.used)
 
 
-def test_where_the_last_pod_with_a_rule_has_gone_no_rule_is_left() -> None:
+def test_forgetting_last_anti_affinity_pod_unblocks_its_whole_zone() -> None:
     """Neither on its own node nor on the others of the domain, of which a cycle before may know something."""
     term = {"topologyKey": ZONE, "labelSelector": {"matchLabels": {"app": "web"}}}
     rules = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
@@ -89,40 +89,42 @@ def test_where_the_last_pod_with_a_rule_has_gone_no_rule_is_left() -> None:
     usage, plain = table.usage_for_cycle(), table.usage_for_cycle()
     assert place_pods(table.usage_for_cycle(), shape, 1) == []
     for each in (usage, plain):
-        each.forget(0, replace(shape_of(alone["spec"], "default", {}), peer=the_peer(alone)))
-    assert place_pods(usage, shape, 1) == place_plainly(plain, shape, 1) == [1]
+        each.forget(0, replace(shape_of(alone["spec"], "default", {}), peer=pod_peer(alone)))
+    assert place_pods(usage, shape, 1) == place_one_by_one(plain, shape, 1) == [1]
 
 
 @given(clusters(huge=True), st.integers(0, 12))
-def test_placing_is_the_plain_loop_beyond_64_bits(cluster: Cluster, count: int) -> None:
+def test_place_matches_naive_loop_for_quantities_beyond_64_bits(cluster: Cluster, count: int) -> None:
     table = cluster.table()
     placed = place_pods(table.usage_for_cycle(), cluster.shape, count)
-    assert placed == place_plainly(table.usage_for_cycle(), cluster.shape, count)
+    assert placed == place_one_by_one(table.usage_for_cycle(), cluster.shape, count)
 
 
 @MANY
 @given(clusters(), profiles(), st.integers(0, 40))
-def test_placing_is_the_plain_loop_by_any_profile(cluster: Cluster, profile: Profile, count: int) -> None:
+def test_place_matches_naive_loop_with_any_scoring_profile(
+    cluster: Cluster, profile: Profile, count: int
+) -> None:
     table = cluster.table()
     usage, plain = table.usage_for_cycle(profile), table.usage_for_cycle(profile)
-    assert place_pods(usage, cluster.shape, count) == place_plainly(plain, cluster.shape, count)
+    assert place_pods(usage, cluster.shape, count) == place_one_by_one(plain, cluster.shape, count)
     assert np.array_equal(usage.used, plain.used)
 
 
 @given(clusters(huge=True), profiles(), st.integers(0, 12))
-def test_placing_is_the_plain_loop_by_any_profile_beyond_64_bits(
+def test_place_matches_naive_loop_with_any_profile_beyond_64_bits(
     cluster: Cluster, profile: Profile, count: int
 ) -> None:
     table = cluster.table()
     placed = place_pods(table.usage_for_cycle(profile), cluster.shape, count)
-    assert placed == place_plainly(table.usage_for_cycle(profile), cluster.shape, count)
+    assert placed == place_one_by_one(table.usage_for_cycle(profile), cluster.shape, count)
 
 
 @given(clusters(), st.lists(profiles(), min_size=2, max_size=4))
-def test_what_is_remembered_of_one_profile_is_not_taken_for_another(
+def test_cache_of_one_profile_does_not_affect_placement_with_another(
     cluster: Cluster, several: list[Profile]
 ) -> None:
-    """All rooms of a table share what is remembered."""
+    """All cycles of a table share one cache."""
     table, shape = cluster.table(), cluster.shape
     together = [place_pods(table.usage_for_cycle(profile), shape, 10) for profile in several * 2]
     assert together == [
@@ -141,7 +143,7 @@ def test_what_is_remembered_of_one_profile_is_not_taken_for_another(
         max_size=8,
     ),
 )
-def test_placing_in_a_domain_is_the_plain_loop(
+def test_place_within_topology_domain_matches_naive_loop(
     nodes: list[tuple[str, int]], turns: list[tuple[str | int, int, int]]
 ) -> None:
     """Whatever was placed before, in the domain or around it, since it was entered or before."""
@@ -161,13 +163,13 @@ def test_placing_in_a_domain_is_the_plain_loop(
             continue
         shape = shape_of(pod("p", cpu=f"{cpu}00m", memory="1Gi")["spec"], "default", {})
         one, other = (usage, plain) if where == "around" else inside[int(where) % len(inside)]
-        assert place_pods(one, shape, count) == place_plainly(other, shape, count)
+        assert place_pods(one, shape, count) == place_one_by_one(other, shape, count)
 
 
 @MANY
 @given(st.booleans(), st.data())
-def test_what_a_cycle_goes_on_from_is_as_if_it_was_found_out_now(huge: bool, data: st.DataObject) -> None:
-    """Whatever came, ran and went since: the copy of a table has nothing kept from earlier cycles."""
+def test_caches_of_earlier_cycles_match_fresh_table_after_changes(huge: bool, data: st.DataObject) -> None:
+    """A copy of a table has no cache from earlier cycles, so it serves as the reference."""
     cluster = data.draw(clusters(huge=huge), "cluster")
     others = data.draw(st.lists(clusters(huge=huge), max_size=2), "others")
     table = cluster.table()
@@ -180,10 +182,10 @@ def test_what_a_cycle_goes_on_from_is_as_if_it_was_found_out_now(huge: bool, dat
     )
     for shape, count, then in data.draw(st.lists(turns, min_size=2, max_size=12), "turns"):
         usage, fresh = table.usage_for_cycle(), table.copy().usage_for_cycle()
-        assert looks(usage, shape) == looks(fresh, shape)
+        assert cached_domain_values(usage, shape) == cached_domain_values(fresh, shape)
         rows = place_pods(usage, shape, count)
         assert rows == place_pods(fresh, shape, count)
-        assert looks(usage, shape) == looks(fresh, shape)
+        assert cached_domain_values(usage, shape) == cached_domain_values(fresh, shape)
         match then:
             case "bind":
                 bound += [(usage.names[row], shape, shape.peer) for row in rows]
@@ -200,8 +202,8 @@ def test_what_a_cycle_goes_on_from_is_as_if_it_was_found_out_now(huge: bool, dat
                 table.put(node_facts(changed))
 
 
-def looks(usage: NodeUsage, shape: PodShape) -> list[Any]:
-    """What is known of the nodes and domains of `usage` at once."""
+def cached_domain_values(usage: NodeUsage, shape: PodShape) -> list[Any]:
+    """Return the usage, capacity and ranking that `usage` caches for its nodes and domains."""
     if not len(usage.columns.domains(ZONE)):
         return []
     found: list[Any] = [usage.cached(DomainUsage, ZONE).used.tolist()]
@@ -214,38 +216,38 @@ def looks(usage: NodeUsage, shape: PodShape) -> list[Any]:
 
 @MANY
 @given(clusters(), st.integers(0, 20))
-def test_placing_follows_the_rules(cluster: Cluster, count: int) -> None:
+def test_place_matches_reference_implementation(cluster: Cluster, count: int) -> None:
     usage = cluster.table().usage_for_cycle()
     rows = place_pods(usage, cluster.shape, count)
-    assert [usage.names[row] for row in rows] == place_by_the_rules(cluster, count)
+    assert [usage.names[row] for row in rows] == place_by_reference(cluster, count)
 
 
 @given(clusters(huge=True), st.integers(0, 5))
-def test_placing_follows_the_rules_beyond_64_bits(cluster: Cluster, count: int) -> None:
+def test_place_matches_reference_for_quantities_beyond_64_bits(cluster: Cluster, count: int) -> None:
     usage = cluster.table().usage_for_cycle()
     rows = place_pods(usage, cluster.shape, count)
-    assert [usage.names[row] for row in rows] == place_by_the_rules(cluster, count)
+    assert [usage.names[row] for row in rows] == place_by_reference(cluster, count)
 
 
 @MANY
 @given(clusters())
-def test_filters_follow_the_rules(cluster: Cluster) -> None:
+def test_node_filters_match_reference_implementation(cluster: Cluster) -> None:
     check_filters(cluster)
 
 
 @given(clusters(huge=True))
-def test_filters_follow_the_rules_beyond_64_bits(cluster: Cluster) -> None:
+def test_node_filters_match_reference_for_quantities_beyond_64_bits(cluster: Cluster) -> None:
     check_filters(cluster)
 
 
 @MANY
 @given(clusters())
-def test_scores_follow_the_rules(cluster: Cluster) -> None:
+def test_node_scores_match_reference_implementation(cluster: Cluster) -> None:
     check_scores(cluster)
 
 
 @given(clusters(huge=True))
-def test_scores_follow_the_rules_beyond_64_bits(cluster: Cluster) -> None:
+def test_node_scores_match_reference_for_quantities_beyond_64_bits(cluster: Cluster) -> None:
     check_scores(cluster)
 
 
@@ -259,25 +261,25 @@ def test_scores_follow_the_rules_beyond_64_bits(cluster: Cluster) -> None:
         pytest.param(5, pod("a", memory="3Gi", tolerations=[{"operator": "Exists"}]), id="tolerates all"),
         pytest.param(
             6,
-            pod("a", cpu=1000, memory="2Gi", affinity=preferred_counts(a=7, b=3)),
+            pod("a", cpu=1000, memory="2Gi", affinity=zone_preferences(a=7, b=3)),
             id="liked zones fill up in turn",
         ),
     ],
 )
-def test_placing_is_the_plain_loop_until_all_is_full(seed: int, wanted: Manifest) -> None:
+def test_place_matches_naive_loop_until_large_cluster_is_full(seed: int, wanted: Manifest) -> None:
     cluster = big_cluster(seed, wanted)
     table = cluster.table()
     placed = place_pods(table.usage_for_cycle(), cluster.shape, 5000)
-    assert placed == place_plainly(table.usage_for_cycle(), cluster.shape, 5000)
+    assert placed == place_one_by_one(table.usage_for_cycle(), cluster.shape, 5000)
     assert 50 < len(placed) < 5000
 
 
 @pytest.mark.parametrize("seed", [2, 4, 5])
-def test_taking_turns_is_the_plain_loop_until_all_is_full(seed: int) -> None:
-    """When the last node of a liked zone fills up, all others are worth something else."""
+def test_interleaved_shapes_match_naive_loop_until_cluster_is_full(seed: int) -> None:
+    """When the last node of a preferred zone fills up, the scores of all other nodes change."""
     wanted = [
-        pod("a", cpu=1000, memory="2Gi", affinity=preferred_counts(a=7, b=3)),
-        pod("a", cpu=2000, memory="3Gi", affinity=preferred_counts(b=9, c=1)),
+        pod("a", cpu=1000, memory="2Gi", affinity=zone_preferences(a=7, b=3)),
+        pod("a", cpu=2000, memory="3Gi", affinity=zone_preferences(b=9, c=1)),
         pod("a", cpu=500),
     ]
     nodes = big_cluster(seed, wanted[0]).nodes[:16]
@@ -288,7 +290,7 @@ def test_taking_turns_is_the_plain_loop_until_all_is_full(seed: int) -> None:
         full = 0
         for shape in [Cluster(nodes, [], each).shape for each in wanted]:
             rows = place_pods(usage, shape, 1)
-            assert rows == place_plainly(plain, shape, 1)
+            assert rows == place_one_by_one(plain, shape, 1)
             full += not rows
 
 
@@ -319,7 +321,7 @@ def big_cluster(seed: int, wanted: Manifest) -> Cluster:
     [
         pytest.param(
             [node("n0", pods=1, labels={ZONE: "a"}), node("n1", cpu="2", labels={ZONE: "b"}), node("n2")],
-            pod("a", cpu=1000, affinity=preferred_counts(a=100, b=10)),
+            pod("a", cpu=1000, affinity=zone_preferences(a=100, b=10)),
             ["n0", "n1", "n1", "n2"],
             id="the second choice is liked as much once the first is full",
         ),
@@ -355,16 +357,18 @@ def big_cluster(seed: int, wanted: Manifest) -> Cluster:
         pytest.param([node("n1")], pod("a", memory="33Gi"), [], id="too big"),
     ],
 )
-def test_place(nodes: list[Manifest], wanted: Manifest, expected: list[str]) -> None:
+def test_place_picks_expected_nodes_in_order_in_handwritten_cases(
+    nodes: list[Manifest], wanted: Manifest, expected: list[str]
+) -> None:
     cluster = Cluster(nodes, [], wanted)
     usage = cluster.table().usage_for_cycle()
     assert [usage.names[row] for row in place_pods(usage, cluster.shape, 4)] == expected
-    assert place_by_the_rules(cluster, 4) == expected
+    assert place_by_reference(cluster, 4) == expected
 
 
 @MANY
 @given(clusters(), st.integers(1, 12))
-def test_what_is_forgotten_leaves_no_trace(cluster: Cluster, count: int) -> None:
+def test_forgetting_placed_pods_restores_node_usage_and_feasibility(cluster: Cluster, count: int) -> None:
     table, shape = cluster.table(), cluster.shape
     usage = table.usage_for_cycle()
     rows = place_pods(usage, shape, count)
@@ -376,7 +380,7 @@ def test_what_is_forgotten_leaves_no_trace(cluster: Cluster, count: int) -> None
     assert place_pods(usage, shape, count) == rows
 
 
-def test_a_room_is_private() -> None:
+def test_placing_in_one_cycle_affects_neither_table_nor_other_cycles() -> None:
     cluster = Cluster([node("n1", cpu="1")], [], pod("a", cpu=1000))
     table, shape = cluster.table(), cluster.shape
     first, second = table.usage_for_cycle(), table.usage_for_cycle()

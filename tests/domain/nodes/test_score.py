@@ -22,7 +22,7 @@ def scores_of(
     return score_nodes(cluster.table().usage_for_cycle(profile), cluster.shape, np.arange(len(nodes)))
 
 
-def test_two_nodes_by_hand() -> None:
+def test_plugin_scores_of_two_nodes_match_hand_computed_values() -> None:
     scores = scores_of(
         [node("n1", cpu="4", memory="16Gi"), node("n2", cpu="8", memory="16Gi")],
         [("n1", pod("b", cpu=1000, memory="2Gi")), ("n2", pod("c", cpu=4000, memory="4Gi"))],
@@ -44,14 +44,14 @@ def test_two_nodes_by_hand() -> None:
         pytest.param("0", "0", 0, id="neither"),
     ],
 )
-def test_what_a_node_has_none_of_is_left_out(cpu: str, memory: str, expected: int) -> None:
+def test_fit_score_ignores_resources_with_zero_allocatable(cpu: str, memory: str, expected: int) -> None:
     free = pod("a", cpu="1" if cpu != "0" else "0", memory="0")
     scores = scores_of([node("n1", cpu=cpu, memory=memory)], [], free)
     assert scores.points["NodeResourcesFit"].tolist() == [expected]
 
 
 @given(clusters())
-def test_images_on_nodes_outside_of_a_placement_count(cluster: Cluster) -> None:
+def test_image_locality_in_domain_counts_nodes_of_whole_cluster(cluster: Cluster) -> None:
     usage, hosts = cluster.table().usage_for_cycle(), hosts_of(cluster)
     for number, zone in enumerate(usage.columns.domains(ZONE).names):
         inside = usage.for_domain(ZONE, number)
@@ -69,13 +69,15 @@ def test_images_on_nodes_outside_of_a_placement_count(cluster: Cluster) -> None:
         pytest.param(500, "7Gi", 70, id="50 and 70 percent: 90 of 90"),
     ],
 )
-def test_balance_is_cut_as_in_floating_point(cpu: int, memory: str, expected: int) -> None:
+def test_balanced_allocation_score_truncates_like_float_arithmetic(
+    cpu: int, memory: str, expected: int
+) -> None:
     scores = scores_of([node("n1", cpu="1", memory="10Gi")], [], pod("a", cpu=cpu, memory=memory))
     assert scores.points["NodeResourcesBalancedAllocation"].tolist() == [expected]
 
 
 @pytest.mark.parametrize("most", [50, 100, 200])
-def test_affinity_is_cut_as_in_floating_point(most: int) -> None:
+def test_inter_pod_affinity_score_truncates_like_float_arithmetic(most: int) -> None:
     """29 of 100 are 28, since 100 × (29 / 100) comes out just below 29."""
     names = [f"n{liked:03}" for liked in range(most + 1)]
     bound = [(name, pod(name, labels={"app": name})) for name in names[1:]]
@@ -94,7 +96,7 @@ def test_affinity_is_cut_as_in_floating_point(most: int) -> None:
     assert scores_of(list(map(node, names)), bound, wanted).points["InterPodAffinity"].tolist() == expected
 
 
-def test_images_are_cut_as_in_floating_point() -> None:
+def test_image_locality_score_truncates_like_float_arithmetic() -> None:
     """6 of 11 nodes have an image whose share is just as large as a score of 50 takes, and a byte less when
     it is reckoned in floating point."""
     nodes = [node(f"n{row:02}") for row in range(11)]
@@ -104,7 +106,7 @@ def test_images_are_cut_as_in_floating_point() -> None:
 
 
 @pytest.mark.parametrize("memory", ["64Pi", "1Ei", "9223372036854775807", "9223372036854775808", "100E"])
-def test_shares_of_any_size_are_exact(memory: str) -> None:
+def test_resource_scores_are_exact_for_huge_node_memory(memory: str) -> None:
     nodes = [node("n1", cpu="4", memory=memory)]
     scores = scores_of(nodes, [], pod("a", cpu=1000, memory="1Gi"))
     assert scores.points["NodeResourcesFit"].tolist() == [(75 + 99) // 2]
@@ -167,7 +169,9 @@ CPU_3_GPU_1 = (ScoredResource("cpu", 3), ScoredResource("nvidia.com/gpu", 1))
         ),
     ],
 )  # fmt: skip
-def test_strategies_by_hand(profile: Profile, expected: list[int]) -> None:
+def test_fit_score_of_each_strategy_matches_hand_computed_values(
+    profile: Profile, expected: list[int]
+) -> None:
     scores = scores_of(
         [node("n1", cpu="4", memory="16Gi", gpu=8), node("n2", cpu="8", memory="16Gi")],
         [("n1", pod("b", cpu=1000, memory="2Gi", gpu=4)), ("n2", pod("c", cpu=4000, memory="4Gi"))],
@@ -188,7 +192,7 @@ def test_an_extended_resource_is_scored_for_pods_that_ask_for_it() -> None:
     assert scores_of(machines, bound, pod("a"), only_gpu).points["NodeResourcesFit"].tolist() == [0, 0]
 
 
-def test_weights_make_the_total() -> None:
+def test_total_score_is_weighted_sum_of_plugin_scores() -> None:
     scores = scores_of(
         [node("n1", cpu="4", memory="16Gi"), node("n2", cpu="8", memory="16Gi")],
         [("n1", pod("b", cpu=1000, memory="2Gi")), ("n2", pod("c", cpu=4000, memory="4Gi"))],
@@ -199,12 +203,16 @@ def test_weights_make_the_total() -> None:
 
 
 @given(clusters(), profiles())
-def test_strategies_follow_the_rules(cluster: Cluster, profile: Profile) -> None:
+def test_fit_score_of_any_strategy_matches_reference_implementation(
+    cluster: Cluster, profile: Profile
+) -> None:
     check_strategy(cluster, profile)
 
 
 @given(clusters(huge=True), profiles())
-def test_strategies_follow_the_rules_beyond_64_bits(cluster: Cluster, profile: Profile) -> None:
+def test_fit_score_of_any_strategy_matches_reference_beyond_64_bits(
+    cluster: Cluster, profile: Profile
+) -> None:
     check_strategy(cluster, profile)
 
 
@@ -220,8 +228,10 @@ def check_strategy(cluster: Cluster, profile: Profile) -> None:
 
 
 @given(st.booleans(), profiles(), st.data())
-def test_one_node_is_looked_at_as_all_are(huge: bool, profile: Profile, data: st.DataObject) -> None:
-    """Also where room is kept for others: numbers one by one say what columns say."""
+def test_single_node_score_and_capacity_match_vectorized_results(
+    huge: bool, profile: Profile, data: st.DataObject
+) -> None:
+    """Also if capacity is reserved for other Pods."""
     cluster = data.draw(clusters(huge=huge), "cluster")
     usage, shape = cluster.table().usage_for_cycle(profile), cluster.shape
     rows = range(len(usage))

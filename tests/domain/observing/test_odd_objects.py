@@ -49,7 +49,9 @@ def test_the_requests_of_a_container_are_parsed_once(monkeypatch: pytest.MonkeyP
 
 @pytest.mark.parametrize("field", ["limits", "requests"])
 @pytest.mark.parametrize("amount", ["1e64", "1e400", "9" * 70])
-def test_a_pod_with_a_huge_quantity_uses_its_node(sqlite_store: Store, field: str, amount: str) -> None:
+def test_pod_with_huge_quantity_still_counts_toward_node_usage(
+    sqlite_store: Store, field: str, amount: str
+) -> None:
     huge = pod("huge", cpu="6", node="n1")
     huge["spec"]["containers"][0]["resources"].setdefault(field, {})["memory"] = amount
     record = Advising(sqlite_store, node("n1"), huge, refused(pod("p", cpu="4", memory=amount)))
@@ -59,7 +61,7 @@ def test_a_pod_with_a_huge_quantity_uses_its_node(sqlite_store: Store, field: st
 
 @pytest.mark.parametrize("restarts", [False, True])
 @pytest.mark.parametrize(("deleted", "left"), [("old", "new"), ("new", "old")])
-def test_pods_are_in_the_newest_workload_of_their_job(
+def test_pod_is_grouped_under_newest_kueue_workload_of_its_job(
     sqlite_store: Store, deleted: str, left: str, restarts: bool
 ) -> None:
     member, old, new = pod("p"), _workload("old"), _workload("new")
@@ -80,7 +82,7 @@ def test_pods_are_in_the_newest_workload_of_their_job(
 @pytest.mark.parametrize(
     ("home", "about"), [("default", "default"), ("other", "default"), ("other", "other")]
 )
-def test_an_event_counts_only_in_its_namespace(
+def test_event_about_pod_of_another_namespace_is_ignored(
     sqlite_store: Store, home: str, about: str, is_early: bool
 ) -> None:
     target, event = pod("p"), _event(home, about)
@@ -90,7 +92,7 @@ def test_an_event_counts_only_in_its_namespace(
 
 
 @pytest.mark.parametrize("field", ["message", "note", "reportingComponent", "uid"])
-def test_little_is_remembered_of_a_huge_event(sqlite_store: Store, field: str) -> None:
+def test_recorder_state_stays_small_after_event_with_huge_field(sqlite_store: Store, field: str) -> None:
     Advising(sqlite_store, _event("default", "default", **{field: "x" * 100_000}))
     pages = RecorderPages(sqlite_store, "default")
     pages.take_over()

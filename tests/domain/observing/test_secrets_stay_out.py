@@ -22,7 +22,14 @@ from ganger.store.log import EventLog
 from ganger.worker import folded_log
 from support.objects.claim_kinds import example
 from support.running.observed import FOREIGN, RECORDINGS, added, read_changes
-from support.running.record_writing import cluster_of, listed_pod, observations_of, seen, told, writer_of
+from support.running.record_writing import (
+    cluster_of,
+    event_keys,
+    listed_pod,
+    observations_of,
+    seen,
+    writer_of,
+)
 
 PLACES = ("annotation", "applied", "args", "command", "env", "probe", "volume", "claim")
 """Where a Pod or a template has a secret. Other objects have the first two."""
@@ -95,7 +102,7 @@ def _observations() -> list[Observation]:
 
 
 def _secrets_in_record(path: Path, keep: Keep) -> set[str]:
-    """What is found in the files, in the plain lines, and in the decompressed snapshots and pages."""
+    """Return the secrets in the files, the log lines, and the decompressed snapshots and pages."""
     with closing(open_store(str(path), create=False, durable=False)) as store:
         log = EventLog(store, "c")
         events = writer_of(log, keep=keep).write(_observations(), {})
@@ -120,13 +127,13 @@ def test_by_default_the_store_has_no_secret(sqlite_path: Path) -> None:
     assert _secrets_in_record(sqlite_path, "scheduling") == set()
 
 
-def test_keep_all_has_them_all(sqlite_path: Path) -> None:
+def test_keep_all_stores_secrets_of_every_kind_and_field(sqlite_path: Path) -> None:
     expected = {f"{kind.name}-{place}" for kind in KINDS for place in PLACES[:2]}
     expected |= {f"{kind}-{place}" for kind in ("Pod", "Workload") for place in PLACES}
     assert expected <= _secrets_in_record(sqlite_path, "all")
 
 
-def test_keep_all_is_recorded_and_tells_only_changes(sqlite_store: Store) -> None:
+def test_keep_all_is_noted_in_log_and_emits_events_only_for_changes(sqlite_store: Store) -> None:
     log = EventLog(sqlite_store, "c")
     pods = [
         listed_pod("a/p", resourceVersion="1"),
@@ -134,7 +141,7 @@ def test_keep_all_is_recorded_and_tells_only_changes(sqlite_store: Store) -> Non
         listed_pod("a/p", {"nodeName": "n"}),
         listed_pod("a/p", {"nodeName": "n"}, annotations={"note": "new"}),
     ]
-    assert told(writer_of(log, keep="all").write(list(map(seen, pods)), {})) == [
+    assert event_keys(writer_of(log, keep="all").write(list(map(seen, pods)), {})) == [
         "PodAdded a/p",
         "PodPlaced ",
         "PodUpdated a/p",

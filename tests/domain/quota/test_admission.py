@@ -1,4 +1,4 @@
-"""The model says what Kueue would do with a Workload, and why."""
+"""The quota model predicts Kueue's decision about a Workload, and its reason."""
 
 import pytest
 
@@ -59,13 +59,13 @@ STRICT = {"queueing_strategy": "StrictFIFO"}
     ],
     ids=lambda value: getattr(value, "cause", ""),
 )
-def test_a_stop_names_its_object(given, outcome, stop):
+def test_admit_names_queue_object_that_blocks_or_prevents_prediction(given, outcome, stop):
     answer = predict_admission(given, TRAIN)
     assert (answer.outcome, answer.stops) == (outcome, (stop,))
 
 
 @pytest.mark.parametrize(("until", "outcome"), [(101, "waits"), (100, "admitted")])
-def test_a_backoff_ends(until, outcome):
+def test_workload_is_admitted_only_once_its_requeue_time_is_reached(until, outcome):
     assert (
         predict_admission(objects(queue("a", 4)), waiting("train", "a", 4, requeue_at_us=until)).outcome
         == outcome
@@ -90,7 +90,7 @@ def test_a_backoff_ends(until, outcome):
         ),
     ],
 )
-def test_the_limit_that_binds_is_named(things, limit):
+def test_admit_names_the_quota_limit_that_caps_the_workload(things, limit):
     (resource,) = predict_admission(objects(*things), TRAIN).grades[0].resources
     assert (resource.most, resource.limit) == (3, limit)
 
@@ -105,7 +105,7 @@ def test_the_limit_that_binds_is_named(things, limit):
         (queue("a", 2, reclaim_within_cohort="Any"), queue("b", 4), "withinQuota"),
     ],
 )
-def test_the_rule_that_protects_a_holder_is_named(own, other, rule):
+def test_admit_names_rule_that_protects_quota_user_from_preemption(own, other, rule):
     answer = predict_admission(objects(own, other, running("old", "b", 4)), TRAIN)
     assert answer.grades[0].resources[0].protected == (ProtectedWorkloads(rule, "b", ("team/old",)),)
 
@@ -123,19 +123,19 @@ def test_the_rule_that_protects_a_holder_is_named(own, other, rule):
         ({"topology": "racks"}, {}, "topology"),
     ],
 )
-def test_a_flavor_that_is_out_is_passed_over(flavor, pod_set, out):
+def test_admit_skips_ineligible_flavor_and_assigns_the_next(flavor, pod_set, out):
     given = objects(queue("a", 4, flavors=["h100", "a100"]), ResourceFlavor(name="h100", **flavor))
     answer = predict_admission(given, waiting("train", "a", 4, pod_set=pod_set))
     assert (answer.grades[0].out, answer.flavors) == (out, {"main": {"gpu": "a100"}})
 
 
-def test_only_a_strict_queue_lets_none_pass():
+def test_oversized_head_blocks_later_workloads_only_under_strict_fifo():
     huge = waiting("huge", "a", 9)
     assert predict_admission(objects(queue("a", 4, **STRICT), huge), TRAIN).ahead == "team/huge"
     assert predict_admission(objects(queue("a", 4), huge), TRAIN).outcome == "admitted"
 
 
-def test_a_strict_head_without_victims_blocks_its_neighbour():
+def test_strict_fifo_head_without_victims_blocks_borrower_in_cohort():
     given = objects(queue("a", 0), queue("b", 8, **STRICT), running("old", "b", 4), waiting("next", "b", 8))
     assert predict_admission(given, TRAIN).blocked_by == ("team/next",)
 
@@ -145,17 +145,17 @@ def test_an_older_workload_gets_the_quota_first():
     assert (answer.outcome, answer.blocked_by) == ("waits", ("team/older",))
 
 
-def test_partial_admission_takes_the_most_that_fit():
+def test_partial_admission_admits_largest_pod_count_that_fits():
     answer = predict_admission(objects(queue("a", 5)), waiting("train", "a", 9, pod_set={"min_count": 2}))
     assert answer.counts == {"main": 5}
 
 
-def test_the_checks_of_the_chosen_flavor_remain():
+def test_admit_lists_only_admission_checks_that_apply_to_chosen_flavor():
     given = objects(queue("a", 4, checks={"x": (), "y": ("a100",)}), checks={"x": True, "y": True})
     assert predict_admission(given, TRAIN).checks == ("x",)
 
 
-def test_topology_is_judged_by_the_callers_function():
+def test_admit_uses_callback_to_decide_topology_fit_and_victims():
     given = objects(
         queue("a", 8, within_cluster_queue="LowerPriority"),
         ResourceFlavor(name="h100", topology="racks"),
@@ -170,7 +170,7 @@ def test_topology_is_judged_by_the_callers_function():
     assert predict_admission(given, TRAIN).outcome == "unknown"
 
 
-def test_settle_says_who_is_evicted_by_whom():
+def test_settle_lists_evicted_workloads_with_reason_and_preemptor():
     given = objects(
         queue("a", 4, reclaim_within_cohort="Any"),
         queue("b", 0),
@@ -188,7 +188,7 @@ def test_settle_says_who_is_evicted_by_whom():
     assert run_until_settled(settled.objects).admitted == {}
 
 
-def test_cycles_that_take_too_many_steps_leave_the_rest_unknown(monkeypatch):
+def test_step_limit_leaves_outcome_of_remaining_workloads_unknown(monkeypatch):
     monkeypatch.setattr("ganger.domain.quota.cycles.MOST_STEPS", 0)
     given = objects(queue("a", 8), waiting("first", "a", 4, created_us=1), TRAIN)
     stops = (QueueStop("cutOff", "ClusterQueue", "a"),)

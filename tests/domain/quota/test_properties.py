@@ -1,4 +1,4 @@
-"""What holds for every tree of queues."""
+"""Properties of admission in any tree of ClusterQueues and Cohorts."""
 
 from fractions import Fraction
 
@@ -67,7 +67,7 @@ def trees(draw):
     return structs.replace(before, workloads=holders, now_us=1000), workloads("new", 6)
 
 
-def joined(before, new):
+def with_workloads(before, new):
     return structs.replace(before, workloads={**before.workloads, **{one.key: one for one in new}})
 
 
@@ -81,7 +81,7 @@ def is_within_limits(tree):
     )
 
 
-def after(before, answer, gone):
+def tree_after(before, answer, gone):
     """The tree with the admission, and without the Workloads `gone`."""
     staying = {key: one for key, one in before.workloads.items() if key not in gone}
     tree = QuotaTree(structs.replace(before, workloads=staying))
@@ -90,33 +90,33 @@ def after(before, answer, gone):
 
 
 @given(trees())
-def test_no_admission_goes_beyond_a_limit(drawn):
+def test_no_admission_exceeds_quota_or_borrowing_limit(drawn):
     before, new = drawn
-    assert is_within_limits(QuotaTree(run_until_settled(joined(before, new)).objects))
+    assert is_within_limits(QuotaTree(run_until_settled(with_workloads(before, new)).objects))
     for workload in new:
         answer = predict_admission(before, workload)
-        assert is_within_limits(after(before, answer, {victim.workload for victim in answer.victims}))
+        assert is_within_limits(tree_after(before, answer, {victim.workload for victim in answer.victims}))
 
 
 @given(trees())
-def test_no_victim_could_be_spared(drawn):
+def test_every_preemption_victim_is_needed_for_the_admission(drawn):
     before, new = drawn
     for workload in new:
         answer = predict_admission(before, workload)
         gone = {victim.workload for victim in answer.victims}
         node = before.cluster_queues[answer.cluster_queue].node
         # Without fair sharing, Kueue may take a victim more so that the preemptor need not borrow.
-        avoids_borrowing = not before.fair_sharing and not after(before, answer, gone).borrows_any(
+        avoids_borrowing = not before.fair_sharing and not tree_after(before, answer, gone).borrows_any(
             node, answer.usage
         )
         for spared in gone:
-            tree = after(before, answer, gone - {spared})
+            tree = tree_after(before, answer, gone - {spared})
             assert not is_within_limits(tree) or (avoids_borrowing and tree.borrows_any(node, answer.usage))
 
 
 @given(trees(), st.randoms(use_true_random=True))
-def test_the_order_of_objects_changes_nothing(drawn, random):
-    whole = joined(*drawn)
+def test_admit_and_settle_do_not_depend_on_order_of_objects(drawn, random):
+    whole = with_workloads(*drawn)
     fields = ("flavors", "cluster_queues", "cohorts", "local_queues", "workloads")
     items = {name: list(getattr(whole, name).items()) for name in fields}
     shuffled = structs.replace(
@@ -129,8 +129,8 @@ def test_the_order_of_objects_changes_nothing(drawn, random):
 
 
 @given(trees())
-def test_a_tree_that_is_passed_in_stays_as_it_is(drawn):
-    whole = joined(*drawn)
+def test_admit_and_settle_do_not_mutate_a_passed_quota_tree(drawn):
+    whole = with_workloads(*drawn)
     tree = QuotaTree(whole)
     assert run_until_settled(whole, tree=tree) == run_until_settled(whole)
     assert [predict_admission(whole, one, tree=tree) for one in drawn[1]] == [
@@ -139,7 +139,7 @@ def test_a_tree_that_is_passed_in_stays_as_it_is(drawn):
 
 
 @given(trees())
-def test_a_backlog_passes_over_no_workload_whose_bid_succeeds(drawn):
+def test_queue_backlog_never_skips_workload_that_could_get_quota(drawn):
     before, new = drawn
     draft = QuotaDraft(QuotaTree(before), None)
     lowest = min((one.priority for one in before.workloads.values()), default=0)
@@ -154,10 +154,10 @@ def test_a_backlog_passes_over_no_workload_whose_bid_succeeds(drawn):
 
 
 @given(trees(), st.randoms(use_true_random=True))
-def test_workloads_that_share_bids_and_cycles_are_admitted_as_if_asked_alone(drawn, random):
+def test_cached_admissions_match_separate_admit_call_per_workload(drawn, random):
     before, new = drawn
     twins = [structs.replace(one, name=f"{one.name}-twin", created_us=random.randrange(4)) for one in new]
-    every = joined(before, [*new, *twins[:4]])  # two twins are not stored
+    every = with_workloads(before, [*new, *twins[:4]])  # two twins are not stored
     shared, asked = AdmissionPredictor(QuotaTree(every), None), [*every.workloads.values(), *twins[4:]]
     random.shuffle(asked)
     assert [shared.predict(one) for one in asked] == [predict_admission(every, one) for one in asked]

@@ -27,7 +27,7 @@ def as_recorded(held, victims):
 
 @pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("name", RECORDED)
-def test_the_first_decision_and_the_state_at_rest(name):
+def test_first_and_final_admission_match_recorded_kueue_decisions(name):
     recorded = RECORDED[name]
     key = f"{recorded['namespace']}/train"
     with case_of(recorded["objects"], "workload/train") as case:

@@ -25,7 +25,7 @@ OURS: dict[str, object] = {
     **dict.fromkeys(("profiles", "requests"), ()),
     "status": "",
 }
-"""Fields that hold words of ours or of Kubernetes, which do not tell whose log it is."""
+"""Fields with words of ganger or of Kubernetes, which do not reveal whose log it is."""
 
 
 def filled(kind: Any) -> Any:
@@ -47,7 +47,7 @@ def _is_ours(name: str, of: Any) -> bool:
 
 
 @pytest.mark.parametrize("kind", ev.PAYLOADS.values(), ids=ev.PAYLOADS)
-def test_no_text_of_an_event_is_left(kind: type[ev.Fact]) -> None:
+def test_redaction_removes_user_strings_from_every_event_type(kind: type[ev.Fact]) -> None:
     payload = filled(kind)
     assert SECRET in msgspec.json.encode(payload)
     collector = PieceCollector()

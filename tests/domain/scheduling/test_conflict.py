@@ -1,4 +1,4 @@
-"""Which events a decision survives that came between its snapshot and its commit."""
+"""Events between a decision's snapshot and its commit invalidate it only if they conflict."""
 
 from collections.abc import Callable
 
@@ -16,14 +16,14 @@ from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import copy_state, encode_state
 from ganger.domain.state.state import State
-from support.objects.books import MemoryCluster, missed_retries
 from support.objects.build import MemoryLog, event_for_manifest, group, node, pod
-from support.objects.strategies import Action, actions, books, perform
+from support.objects.memory_clusters import MemoryCluster, missed_retries
+from support.objects.strategies import Action, actions, default_clusters, perform
 
 CHOSEN, OTHER = "n1", "n2"
 
 
-def story() -> MemoryLog:
+def log_with_gang() -> MemoryLog:
     """A gang that goes to n1 with a member that runs on n2, and a Pod that waits behind it."""
     return MemoryLog(
         node(CHOSEN, cpu="8"),
@@ -40,15 +40,15 @@ def story() -> MemoryLog:
     )
 
 
-def gone(name: str, **fields: str) -> ev.Payload:
+def pod_deleted(name: str, **fields: str) -> ev.Payload:
     return ev.PodDeleted(key=f"default/{name}", uid=f"uid-of-{name}", **fields)
 
 
-def status(name: str, phase: str, **fields: str) -> ev.Payload:
+def phase_changed(name: str, phase: str, **fields: str) -> ev.Payload:
     return ev.PodUpdated(key=f"default/{name}", status=Raw(f'{{"phase":"{phase}"}}'.encode()), **fields)
 
 
-def dying(name: str, **fields: str) -> ev.Payload:
+def terminating(name: str, **fields: str) -> ev.Payload:
     return ev.PodUpdated(key=f"default/{name}", deletion=ev.Deletion(at=0, grace=30), **fields)
 
 
@@ -67,14 +67,14 @@ EVENTS = {
         lambda: event_for_manifest(pod("g-0", cpu="1", group="g"), "Updated"),
         False,
     ),
-    "a member of the decision is to go": (lambda: dying("g-0", **MINE), False),
-    "a member of the decision goes": (lambda: gone("g-0", **MINE), False),
+    "a member of the decision is to go": (lambda: terminating("g-0", **MINE), False),
+    "a member of the decision goes": (lambda: pod_deleted("g-0", **MINE), False),
     "a running member changes": (
         lambda: event_for_manifest(pod("g-runs", cpu="500m", group="g", node=OTHER), "Updated"),
         False,
     ),
-    "a running member ends": (lambda: status("g-runs", "Failed", node=OTHER, **MINE), False),
-    "a running member goes": (lambda: gone("g-runs", node=OTHER, **MINE), False),
+    "a running member ends": (lambda: phase_changed("g-runs", "Failed", node=OTHER, **MINE), False),
+    "a running member goes": (lambda: pod_deleted("g-runs", node=OTHER, **MINE), False),
     "a running member is refused by its node": (
         lambda: ev.BindingFailed(
             pod="default/g-runs", uid="uid-of-g-runs", node=OTHER, message="", group="default/g"
@@ -85,9 +85,9 @@ EVENTS = {
         lambda: event_for_manifest(pod("runs", cpu="100m", node=CHOSEN), "Updated"),
         False,
     ),
-    "another Pod runs on a chosen node": (lambda: status("runs", "Running", node=CHOSEN), True),
-    "another Pod is to go from a chosen node": (lambda: dying("runs", node=CHOSEN), True),
-    "another Pod goes from a chosen node": (lambda: gone("runs", node=CHOSEN), True),
+    "another Pod runs on a chosen node": (lambda: phase_changed("runs", "Running", node=CHOSEN), True),
+    "another Pod is to go from a chosen node": (lambda: terminating("runs", node=CHOSEN), True),
+    "another Pod goes from a chosen node": (lambda: pod_deleted("runs", node=CHOSEN), True),
     "another Pod changes elsewhere": (
         lambda: event_for_manifest(pod("far", cpu="100m", node=OTHER), "Updated"),
         True,
@@ -123,8 +123,10 @@ EVENTS = {
 
 
 @pytest.mark.parametrize(("event", "expected"), EVENTS.values(), ids=EVENTS)
-def test_a_gang_survives(event: Callable[[], ev.Payload], expected: bool) -> None:
-    state = story().state
+def test_gang_decision_is_invalidated_only_by_conflicting_events(
+    event: Callable[[], ev.Payload], expected: bool
+) -> None:
+    state = log_with_gang().state
     decision = decide(state, 0)
     assert decision is not None
     assert decision.nodes == {CHOSEN}
@@ -136,19 +138,21 @@ ALONE = {
     "a Pod waits": (lambda: event_for_manifest(pod("new")), True),
     "a Pod comes bound elsewhere": (lambda: event_for_manifest(pod("new", node=OTHER)), True),
     "a Pod comes bound to its node": (lambda: event_for_manifest(pod("new", node=CHOSEN)), False),
-    "another Pod goes": (lambda: gone("far", node=OTHER), True),
+    "another Pod goes": (lambda: pod_deleted("far", node=OTHER), True),
     "another Pod changes elsewhere": (
         lambda: event_for_manifest(pod("far", cpu="100m", node=OTHER), "Updated"),
         True,
     ),
-    "it goes": (lambda: gone("alone"), False),
+    "it goes": (lambda: pod_deleted("alone"), False),
     "it changes": (lambda: event_for_manifest(pod("alone", cpu="1"), "Updated"), False),
     "a group comes": (lambda: event_for_manifest(group("third", 1)), True),
 }
 
 
 @pytest.mark.parametrize(("event", "expected"), ALONE.values(), ids=ALONE)
-def test_a_single_pod_survives(event: Callable[[], ev.Payload], expected: bool) -> None:
+def test_single_pod_decision_is_invalidated_only_by_conflicting_events(
+    event: Callable[[], ev.Payload], expected: bool
+) -> None:
     state = MemoryLog(
         node(CHOSEN, cpu="8"), node(OTHER, cpu="1"), pod("far", cpu="100m", node=OTHER), pod("alone", cpu="1")
     ).state
@@ -158,7 +162,7 @@ def test_a_single_pod_survives(event: Callable[[], ev.Payload], expected: bool) 
     assert is_still_valid(decision, Event(99, 0, event()), state) is expected
 
 
-def test_a_refusal_chose_no_node_and_survives_whatever_happens_to_nodes() -> None:
+def test_unschedulable_decision_stays_valid_after_node_changes() -> None:
     state = MemoryLog(node(CHOSEN, cpu="1"), pod("alone", cpu="2")).state
     decision = decide(state, 0)
     assert decision is not None
@@ -171,7 +175,7 @@ def test_a_refusal_chose_no_node_and_survives_whatever_happens_to_nodes() -> Non
 
 
 def assert_sound(state: State, decision: Decision) -> None:
-    """What a decision that was folded has to leave behind."""
+    """Assert that the applied decision overcommits no node and meets the minimum of each gang."""
     bindings = [payload for payload in decision.payloads if isinstance(payload, ev.PodBound)]
     for bound in bindings:
         has, used = state.nodes.facts(bound.node).allocatable, state.nodes.used(bound.node)
@@ -194,11 +198,11 @@ EXTRA = [
 ]
 
 
-@given(books(min_size=10), st.lists(actions(), min_size=1, max_size=3))
-def test_a_decision_that_survives_is_sound_where_it_lands(
+@given(default_clusters(min_size=10), st.lists(actions(), min_size=1, max_size=3))
+def test_decision_committed_after_concurrent_events_breaks_no_invariant(
     book: MemoryCluster, meanwhile: list[Action]
 ) -> None:
-    """Whoever wrote in between: the gang is whole, its nodes have room, and nobody is left asleep."""
+    """The gang is whole, no node is overcommitted, and no entity misses its retry."""
     book.apply(EXTRA)
     decision = decide(book.state, book.now)
     assert decision is not None

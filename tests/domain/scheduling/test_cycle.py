@@ -22,7 +22,7 @@ def bindings(decision: Decision) -> dict[str, str]:
     return {bound.pod: bound.node for bound in decision.payloads if isinstance(bound, ev.PodBound)}
 
 
-def test_nothing_is_due() -> None:
+def test_decide_returns_none_without_pending_pods() -> None:
     assert decide(MemoryLog().state, VIRTUAL_START_US) is None
     assert decide(MemoryLog(node("n"), group("g", 1)).state, VIRTUAL_START_US) is None
 
@@ -45,12 +45,12 @@ def test_a_single_pod_goes_to_the_best_node() -> None:
     assert (decision.pods, decision.nodes, decision.groups) == ({"default/a"}, {"n2"}, frozenset())
 
 
-def test_equal_nodes_are_taken_by_name() -> None:
+def test_equally_scored_nodes_are_chosen_in_name_order() -> None:
     story = MemoryLog(node("b"), node("c"), node("a"), group("g", 3), *members(3, cpu="1"))
     assert bindings(decided(story)) == {"default/g-0": "a", "default/g-1": "b", "default/g-2": "c"}
 
 
-def test_a_gang_is_one_decision() -> None:
+def test_all_gang_members_are_bound_in_one_decision() -> None:
     story = MemoryLog(node("n1", cpu="2"), node("n2", cpu="2"), group("g", 3), *members(3, cpu="1"))
     decision = decided(story)
     attempt = decision.attempt
@@ -72,7 +72,7 @@ def test_a_gang_is_one_decision() -> None:
     assert {bound.group for bound in decision.payloads[1:] if isinstance(bound, ev.PodBound)} == {"default/g"}
 
 
-def test_a_gang_that_lacks_one_place_gets_none() -> None:
+def test_no_member_is_bound_if_gang_lacks_room_for_one() -> None:
     story = MemoryLog(node("n", cpu="2"), group("g", 3), *members(3, cpu="1"))
     decision = decided(story)
     (found,) = decision.attempt.groups
@@ -89,7 +89,7 @@ def test_a_gang_that_lacks_one_place_gets_none() -> None:
     assert decision.nodes == frozenset()
 
 
-def test_what_exceeds_the_minimum_is_placed_as_far_as_it_fits() -> None:
+def test_members_above_min_count_are_bound_as_far_as_they_fit() -> None:
     story = MemoryLog(node("n", cpu="3"), group("g", 2), *members(5, cpu="1"))
     decision = decided(story)
     assert list(bindings(decision)) == ["default/g-0", "default/g-1", "default/g-2"]
@@ -110,7 +110,7 @@ def test_running_members_count_toward_the_minimum() -> None:
     assert decision.attempt.groups[0].scheduled == 3
 
 
-def test_a_basic_group_needs_one() -> None:
+def test_pod_group_with_basic_policy_has_minimum_of_one_pod() -> None:
     story = MemoryLog(node("n", cpu="2"), group("g"), *members(4, cpu="1"))
     assert len(bindings(decided(story))) == 2
     empty = MemoryLog(node("n", cpu="2"), group("g"), *members(2, cpu="3"))
@@ -136,7 +136,7 @@ def test_members_that_failed_more_often_are_tried_first() -> None:
     assert bindings(decided(story)) == {"default/g-new": "n"}
 
 
-def test_an_attempt_that_finds_the_same_says_so() -> None:
+def test_attempt_with_unchanged_result_only_references_earlier_attempt() -> None:
     story = MemoryLog(node("n", cpu="1"), group("g", 1), *members(1, cpu="2")).decide()
     story.add(node("m", cpu="1", unschedulable=True)).append(ev.SchedulerConfigured()).wait(2)
     changed = decided(story)
@@ -147,13 +147,13 @@ def test_an_attempt_that_finds_the_same_says_so() -> None:
     assert (same.groups, same.shapes) == ((), ())
 
 
-def test_an_attempt_after_a_change_of_its_own_says_it_all_again() -> None:
+def test_attempt_after_pod_update_is_recorded_in_full_not_as_repeat() -> None:
     story = MemoryLog(node("n", cpu="1"), pod("a", cpu="2")).decide()
     story.append(event_for_manifest(pod("a", cpu="2"), "Updated"))
     assert decided(story).attempt.same_as is None
 
 
-def test_the_cause_is_what_woke_it() -> None:
+def test_cause_of_decision_is_the_event_that_requeued_the_pod() -> None:
     story = MemoryLog(node("n", cpu="1"), pod("a", cpu="2")).decide()
     story.add(group("other", 1)).add(node("m", cpu="4"))
     assert decided(story).cause == story.state.position
@@ -167,7 +167,7 @@ def test_higher_priority_goes_first_and_takes_the_room() -> None:
     assert story.state.pods["default/low"].node is None
 
 
-def test_a_gang_that_waits_does_not_hold_up_a_smaller_one() -> None:
+def test_unschedulable_gang_does_not_block_smaller_gang() -> None:
     story = MemoryLog(
         node("n", cpu="2"), group("g", 3), *members(3, cpu="1"), group("s", 1), pod("s-0", cpu="1", group="s")
     ).decide()
@@ -200,7 +200,7 @@ def test_without_any_node_a_group_is_unschedulable_like_any_other() -> None:
     assert found.untried == ("default/g-1",)
 
 
-def test_a_later_moment_changes_nothing_but_the_time() -> None:
+def test_deciding_later_gives_same_bindings_with_later_timestamp() -> None:
     story = MemoryLog(node("n"), pod("a"))
     now, later = decided(story), decided(story.wait(10))
     assert later.attempt.at == now.attempt.at + 10 * SECOND

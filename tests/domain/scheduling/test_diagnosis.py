@@ -6,7 +6,7 @@ from support.objects.clusters import Cluster
 TAINT = {"key": "k", "value": "", "effect": "NoSchedule"}
 
 
-def test_a_shape_that_fits_nowhere() -> None:
+def test_diagnosis_of_unschedulable_pod_lists_reasons_and_free_resources() -> None:
     cluster = Cluster(
         [
             *(node(f"n{number}", gpu=4) for number in range(4)),
@@ -46,7 +46,7 @@ def test_a_shape_that_fits_nowhere() -> None:
     assert diagnosis.resolvable == {"n4"}
 
 
-def test_a_resource_that_no_node_has() -> None:
+def test_resource_that_no_node_has_is_insufficient_and_unresolvable() -> None:
     cluster = Cluster([node("n1")], [], pod("a", gpu=1))
     diagnosis = diagnose_unschedulable(cluster.table().usage_for_cycle(), cluster.shape)
     assert diagnosis.message == f"0/1 nodes are available: 1 Insufficient {GPU}."
@@ -56,7 +56,7 @@ def test_a_resource_that_no_node_has() -> None:
     assert diagnosis.resolvable == set()
 
 
-def test_more_in_use_than_there_is_leaves_nothing() -> None:
+def test_overcommitted_node_counts_as_zero_free_not_negative() -> None:
     cluster = Cluster(
         [node("n1", cpu="2"), node("n2", cpu="1")], [("n2", pod("b", cpu=5000))], pod("a", cpu=3000)
     )
@@ -64,13 +64,13 @@ def test_more_in_use_than_there_is_leaves_nothing() -> None:
     assert diagnosis.resources[0].free_in_cluster == 2000
 
 
-def test_no_nodes() -> None:
+def test_diagnosis_of_empty_cluster_reports_no_nodes_available() -> None:
     cluster = Cluster([], [], pod("a", cpu=1))
     diagnosis = diagnose_unschedulable(cluster.table().usage_for_cycle(), cluster.shape)
     assert (diagnosis.message, diagnosis.total) == ("no nodes available to schedule pods", 0)
 
 
-def test_terms_that_contradict_each_other() -> None:
+def test_contradictory_node_affinity_is_diagnosed_as_terms_conflict() -> None:
     fields = [{"key": "metadata.name", "operator": "In", "values": [name]} for name in ("n1", "n2")]
     affinity = {
         "nodeAffinity": {

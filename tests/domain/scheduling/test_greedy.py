@@ -7,7 +7,7 @@ from ganger.domain.nodes.greedy import Numbers, greedy_order
 SEQUENCES = st.lists(st.lists(st.integers(0, 6), min_size=1, max_size=40), min_size=1, max_size=12)
 
 
-def loop(sequences: list[list[int]], count: int) -> list[tuple[int, int]]:
+def naive_order(sequences: list[list[int]], count: int) -> list[tuple[int, int]]:
     """Take the best head, of equals that of the first node, again and again."""
     taken = [0] * len(sequences)
     order: list[tuple[int, int]] = []
@@ -26,7 +26,9 @@ def loop(sequences: list[list[int]], count: int) -> list[tuple[int, int]]:
 
 
 @given(SEQUENCES, st.integers(1, 120))
-def test_the_order_is_that_of_the_loop(sequences: list[list[int]], count: int) -> None:
+def test_greedy_order_matches_naive_loop_and_scores_each_step_once(
+    sequences: list[list[int]], count: int
+) -> None:
     asked: list[tuple[int, int]] = []
 
     def score(nodes: Numbers, steps: Numbers) -> Numbers:
@@ -40,11 +42,11 @@ def test_the_order_is_that_of_the_loop(sequences: list[list[int]], count: int) -
         count=count,
     )
 
-    assert list(zip(nodes.tolist(), steps.tolist(), strict=True)) == loop(sequences, count)
+    assert list(zip(nodes.tolist(), steps.tolist(), strict=True)) == naive_order(sequences, count)
     assert len(asked) == len(set(asked)), "no score is asked for twice"
 
 
-def test_a_few_pods_look_at_a_few_steps_only() -> None:
+def test_greedy_order_computes_only_a_few_scores_per_placed_pod() -> None:
     looked_at = 0
 
     def score(nodes: Numbers, steps: Numbers) -> Numbers:

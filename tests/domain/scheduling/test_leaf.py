@@ -25,7 +25,9 @@ from support.objects.build import MemoryLog, group, node, pod
         pytest.param(1, 0, 0, QuorumCheck.IMPOSSIBLE, id="nobody"),
     ],
 )
-def test_quorum(minimum: int, scheduled: int, remaining: int, expected: QuorumCheck) -> None:
+def test_quorum_is_met_possible_or_impossible_by_member_counts(
+    minimum: int, scheduled: int, remaining: int, expected: QuorumCheck
+) -> None:
     assert check_quorum(minimum, scheduled, remaining) is expected
 
 
@@ -110,7 +112,7 @@ def members(*cpus: int) -> list[dict]:
         pytest.param((), 2, 2, ("", 2, 0, 0, 0, 0), id="nobody to try, nobody needed"),
     ],
 )
-def test_on_one_node_of_four_cores(
+def test_run_leaf_places_greedily_and_stops_once_minimum_is_unreachable(
     cpus: tuple[int, ...], minimum: int, bound: int, expected: tuple[str, int, int, int, int, int]
 ) -> None:
     result, used = run(MemoryLog(node("n", cpu="4"), *members(*cpus)).state, minimum=minimum, bound=bound)
@@ -127,7 +129,7 @@ def test_on_one_node_of_four_cores(
     assert used == [len(result.placed) if result.succeeded else 0]
 
 
-def test_a_misfit_is_told_with_the_room_as_it_was_then() -> None:
+def test_unplaced_pod_is_diagnosed_with_capacity_left_by_earlier_members() -> None:
     result, _ = run(MemoryLog(node("n", cpu="4"), *members(3, 2)).state, minimum=1)
     (misfit,) = result.misfits
     (cpu,) = misfit.diagnosis.resources
@@ -140,7 +142,9 @@ def test_a_misfit_is_told_with_the_room_as_it_was_then() -> None:
     st.integers(1, 6),
     st.integers(0, 3),
 )
-def test_whole_or_nothing(nodes: list[int], cpus: list[int], minimum: int, bound: int) -> None:
+def test_run_leaf_reaches_group_minimum_or_uses_no_capacity(
+    nodes: list[int], cpus: list[int], minimum: int, bound: int
+) -> None:
     state = MemoryLog(
         *[node(f"n{number}", cpu=str(cpu)) for number, cpu in enumerate(nodes)], *members(*cpus)
     ).state
@@ -163,7 +167,9 @@ def test_whole_or_nothing(nodes: list[int], cpus: list[int], minimum: int, bound
 
 
 @given(st.lists(st.integers(1, 3), min_size=1, max_size=3), st.integers(1, 3), st.integers(1, 10))
-def test_pods_of_one_shape_fit_as_often_as_they_fit(nodes: list[int], cpu: int, count: int) -> None:
+def test_gang_of_identical_pods_succeeds_iff_nodes_fit_its_minimum(
+    nodes: list[int], cpu: int, count: int
+) -> None:
     """One shape needs no luck: the number that fits is the sum over the nodes."""
     fits = min(count, sum(size // cpu for size in nodes))
     for minimum in (fits, fits + 1):

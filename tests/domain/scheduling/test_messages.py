@@ -69,5 +69,7 @@ CORDONED = "node(s) were unschedulable"
         pytest.param(0, {}, None, "no nodes available to schedule pods", id="no node at all"),
     ],
 )
-def test_fit_error(total: int, counts: dict[str, int], prefilter: str | None, text: str) -> None:
+def test_fit_error_formats_reason_counts_like_kube_scheduler(
+    total: int, counts: dict[str, int], prefilter: str | None, text: str
+) -> None:
     assert fit_error_text(total, counts, prefilter) == text

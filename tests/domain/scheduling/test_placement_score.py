@@ -16,7 +16,7 @@ from ganger.domain.nodes.node_columns import AmountArray
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.placement_score import best_domain, domain_utilization
 from ganger.testing.profiles import profiles
-from reference.placements import fullness
+from reference.placements import most_allocated_score
 from support.comparing.placing import hosts_of
 from support.objects.build import GPU, Manifest, node, pod
 from support.objects.clusters import ZONE, Cluster, clusters
@@ -64,7 +64,9 @@ BY_GPU = Profile(resources=(ScoredResource("cpu", 3), ScoredResource(GPU, 1)))
         ),
     ],
 )
-def test_percent_used(nodes: list[Manifest], placed: list[Manifest], percent: int) -> None:
+def test_percent_used_averages_cpu_and_memory_utilization_of_domain(
+    nodes: list[Manifest], placed: list[Manifest], percent: int
+) -> None:
     usage = Cluster(nodes, [("full", SILENT)] * 4).table().usage_for_cycle()
     assert domain_utilization(usage, "rack", [0], taken_by(usage, placed)).tolist() == [percent]
 
@@ -79,7 +81,9 @@ def test_percent_used(nodes: list[Manifest], placed: list[Manifest], percent: in
         ),
     ],
 )
-def test_resources_are_those_of_the_profile(profile: Profile, gpus: int | None, percent: int) -> None:
+def test_percent_used_takes_resources_and_weights_from_profile(
+    profile: Profile, gpus: int | None, percent: int
+) -> None:
     """The strategy is always MostAllocated, whatever that of the profile is."""
     usage = Cluster([node("n1", cpu="4", gpu=8, labels={"rack": "r"})], []).table().usage_for_cycle(profile)
     placed = taken_by(usage, [pod("a", cpu="1", gpu=gpus)])
@@ -95,7 +99,9 @@ def test_resources_are_those_of_the_profile(profile: Profile, gpus: int | None, 
         pytest.param([2, 2], Weights(node_resources_fit=0), 0, id="equal: by name"),
     ],
 )
-def test_the_best_of_two_racks(counts: list[int], weights: Weights, best: int) -> None:
+def test_best_domain_weighs_placed_pod_count_against_utilization(
+    counts: list[int], weights: Weights, best: int
+) -> None:
     nodes = [
         node("n1", cpu="4", memory="16Gi", labels={"rack": "a"}),
         node("n2", cpu="2", memory="4Gi", labels={"rack": "b"}),
@@ -106,7 +112,9 @@ def test_the_best_of_two_racks(counts: list[int], weights: Weights, best: int) -
 
 
 @given(st.booleans(), st.just(DEFAULT_PROFILE) | profiles(), st.data())
-def test_percent_used_follows_the_rules(huge: bool, profile: Profile, data: st.DataObject) -> None:
+def test_percent_used_of_domain_matches_reference_implementation(
+    huge: bool, profile: Profile, data: st.DataObject
+) -> None:
     cluster = data.draw(clusters(huge=huge), "cluster")
     lacking = data.draw(st.sets(st.sampled_from(["cpu", "memory"])), "lacking on every other node")
     nodes = [{**each, "status": {"allocatable": {**each["status"]["allocatable"]}}} for each in cluster.nodes]
@@ -121,4 +129,4 @@ def test_percent_used_follows_the_rules(huge: bool, profile: Profile, data: st.D
         placed = data.draw(some, f"placed in {zone}")
         there = [host for host in hosts if host.labels.get(ZONE) == zone]
         (found,) = domain_utilization(usage, ZONE, [number], taken_by(usage, placed)).tolist()
-        assert found == fullness(there, placed, resources)
+        assert found == most_allocated_score(there, placed, resources)

@@ -1,4 +1,4 @@
-"""Topology constraints: which domains there are, which is chosen, and what is said if none will do.
+"""Topology constraints: the candidate domains, the chosen one, and the messages if none fits.
 
 Sources: kube-scheduler 1.37.2, topology-aware scheduling; KEP-5732.
 """
@@ -41,7 +41,7 @@ def in_racks(**cores: str) -> list[Manifest]:
     return nodes
 
 
-def room_of(*nodes: Manifest) -> NodeUsage:
+def usage_of(*nodes: Manifest) -> NodeUsage:
     return MemoryLog(*nodes).state.nodes.usage_for_cycle()
 
 
@@ -55,8 +55,10 @@ def room_of(*nodes: Manifest) -> NodeUsage:
         pytest.param([RunningMember("a", {"rack": "r1"})] * 2, ["r1"], id="two in one domain"),
     ],
 )
-def test_candidates(running: list[RunningMember], names: list[str]) -> None:
-    columns = room_of(*in_racks(n4="r2 1", n3="1", n2="r1 1", n1="r2 1", n0=" 1")).columns
+def test_candidate_domains_are_sorted_and_limited_by_running_members(
+    running: list[RunningMember], names: list[str]
+) -> None:
+    columns = usage_of(*in_racks(n4="r2 1", n3="1", n2="r1 1", n1="r2 1", n0=" 1")).columns
     domains = columns.domains("rack")
     assert [domains.names[number] for number in candidate_domains(columns, "rack", running)] == names
     assert {
@@ -92,13 +94,15 @@ def test_candidates(running: list[RunningMember], names: list[str]) -> None:
         ),
     ],
 )
-def test_members_that_do_not_tell_a_domain(running: list[RunningMember], text: str) -> None:
+def test_candidates_raises_if_running_members_share_no_single_domain(
+    running: list[RunningMember], text: str
+) -> None:
     with pytest.raises(UndeterminedDomain) as fault:
-        candidate_domains(room_of(*in_racks(n1="r1 1", n2="r2 1")).columns, "rack", running)
+        candidate_domains(usage_of(*in_racks(n1="r1 1", n2="r2 1")).columns, "rack", running)
     assert str(fault.value) == text
 
 
-def test_a_room_within_another_is_a_room_of_its_own() -> None:
+def test_node_usage_of_a_domain_is_isolated_from_its_parent_usage() -> None:
     port = [{"containerPort": 80, "hostPort": 80}]
     story = MemoryLog(*in_racks(n1="r1 4", n2="r2 4", n3="r2 4"), pod("a", cpu="1", node="n2"))
     shape = story.add(pod("b", cpu="1", ports=port)).state.pods["default/b"].spec.shape
@@ -118,7 +122,7 @@ def test_a_room_within_another_is_a_room_of_its_own() -> None:
     assert inside.columns.resources == outer.columns.resources
 
 
-def test_none_of_the_racks_will_do() -> None:
+def test_gang_that_fits_no_rack_reports_no_placements_available() -> None:
     story = MemoryLog(
         *in_racks(n1="r1 1", n2="r1 1", n3="r2 2", n4="4"),
         *group_with_pods("g", 3, [1, 1, 1], **rack()),
@@ -134,7 +138,7 @@ def test_none_of_the_racks_will_do() -> None:
     }
 
 
-def test_no_node_has_the_label() -> None:
+def test_missing_topology_label_reports_no_feasible_placements() -> None:
     story = MemoryLog(*in_racks(n1="1"), *group_with_pods("g", 2, [1, 1], **rack())).decide()
     assert said(story, "PodGroup/g", "Pod/g-0") == {
         "PodGroup/g": "no feasible placements found" + NO_VICTIMS,
@@ -142,7 +146,7 @@ def test_no_node_has_the_label() -> None:
     }
 
 
-def test_members_that_run_in_two_racks() -> None:
+def test_members_running_in_two_racks_cause_scheduler_error() -> None:
     story = MemoryLog(
         *in_racks(n1="r1 2", n2="r2 2"),
         *group_with_pods("g", 1, [1], **rack()),
@@ -156,7 +160,7 @@ def test_members_that_run_in_two_racks() -> None:
     assert reasons(story) == {"SchedulerError"}
 
 
-def test_held_to_a_rack_that_is_full() -> None:
+def test_gang_with_member_running_in_full_rack_tries_no_other_rack() -> None:
     story = MemoryLog(
         *in_racks(n1="r1 1", n2="r2 8"),
         *group_with_pods("g", 2, [1], **rack()),
@@ -176,7 +180,7 @@ def findings(*objects: Manifest) -> tuple[PlacementFinding, ...]:
     return decision.attempt.groups[0].placements
 
 
-def test_every_domain_says_what_it_lacks() -> None:
+def test_failed_attempt_records_reason_and_shortage_for_each_domain() -> None:
     nodes = [
         *in_racks(n1="r1 3", n2="r1 1"),
         node("n3", cpu="8", labels={"rack": "r2"}, unschedulable=True),
@@ -202,7 +206,7 @@ def test_every_domain_says_what_it_lacks() -> None:
     assert findings(*nodes, *distinct_findings) == expected
 
 
-def test_a_composite_that_finds_no_domain_says_how_many_children_would_start() -> None:
+def test_unschedulable_composite_records_fitting_children_per_domain() -> None:
     found = findings(
         *in_racks(n1="r1 1", n2="r2 2"),
         composite("t", 2, **rack()),
@@ -215,14 +219,14 @@ def test_a_composite_that_finds_no_domain_says_how_many_children_would_start() -
     ]
 
 
-def chosen(story: MemoryLog, name: str) -> str | None:
+def chosen_domain(story: MemoryLog, name: str) -> str | None:
     decision = decide(story.state, story.now)
     assert decision is not None
     (found,) = (each for each in decision.attempt.groups if each.group.endswith(f"/{name}"))
     return found.domain
 
 
-def test_what_is_kept_of_a_choice() -> None:
+def test_successful_attempt_records_only_topology_key_and_chosen_domain() -> None:
     story = MemoryLog(*in_racks(n1="r1 4", n2="r2 2"), *group_with_pods("g", 2, [1, 1], **rack()))
     decision = decide(story.state, story.now)
     assert decision is not None
@@ -237,7 +241,9 @@ def nominate(story: MemoryLog, name: str, on: str) -> None:
 
 @pytest.mark.parametrize("above", [None, "t"], ids=["alone", "in a tree"])
 @pytest.mark.parametrize("members", [[1, 1], [1, 2]], ids=["one shape", "two shapes"])
-def test_nominated_nodes_do_not_decide_the_rack(members: list[int], above: str | None) -> None:
+def test_best_scoring_rack_is_chosen_despite_nomination_in_another(
+    members: list[int], above: str | None
+) -> None:
     """After a preemption the best rack is taken, though room was made in another one."""
     trees = [] if above is None else [composite(above, 1)]
     story = MemoryLog(
@@ -245,21 +251,21 @@ def test_nominated_nodes_do_not_decide_the_rack(members: list[int], above: str |
         *trees,
         *group_with_pods("g", 2, members, parent=above, **rack()),
     )
-    assert chosen(story, "g") == "r2"
+    assert chosen_domain(story, "g") == "r2"
     nominate(story, "g-0", "n3")
-    assert chosen(story, "g") == "r2"
+    assert chosen_domain(story, "g") == "r2"
 
 
-def test_the_rack_of_nominated_nodes_is_reported_if_none_will_do() -> None:
+def test_rack_of_nominated_node_is_reported_if_no_rack_fits() -> None:
     story = MemoryLog(
         *in_racks(n1="r1 1", n2="r2 1", n3="r2 1"), *group_with_pods("g", 3, [1, 1, 1], **rack())
     )
-    assert chosen(story, "g") == "r1"
+    assert chosen_domain(story, "g") == "r1"
     nominate(story, "g-0", "n3")
-    assert chosen(story, "g") == "r2"
+    assert chosen_domain(story, "g") == "r2"
 
 
-def test_a_rack_inside_a_zone() -> None:
+def test_child_groups_get_racks_inside_zone_chosen_for_composite() -> None:
     nodes = [
         node(f"{zone}-{name}", cpu=cpu, labels={"zone": zone, "rack": name})
         for zone, name, cpu in (("z1", "r1", "2"), ("z1", "r2", "1"), ("z2", "r1", "2"), ("z2", "r2", "2"))
@@ -286,7 +292,7 @@ def test_a_rack_inside_a_zone() -> None:
     }
 
 
-def test_a_child_counts_the_domains_of_its_own_placement() -> None:
+def test_message_of_child_counts_only_domains_inside_parent_domain() -> None:
     nodes = [
         node(f"{zone}-{name}", cpu="1", labels={"zone": zone, "rack": name})
         for zone in ("z1", "z2")
@@ -303,7 +309,7 @@ def test_a_child_counts_the_domains_of_its_own_placement() -> None:
     assert said(story, "CompositePodGroup/t")["CompositePodGroup/t"].startswith(f"{FLAG}, 0/2 placements")
 
 
-def test_a_group_in_a_rack_preempts_there() -> None:
+def test_gang_preempts_only_in_rack_of_its_running_member() -> None:
     story = MemoryLog(
         *in_racks(n1="r1 2", n2="r2 1", n3="r2 1"),
         *(pod(f"low-{on}", cpu="1", node=on) for on in ("n1", "n2", "n3")),
@@ -346,7 +352,7 @@ def test_a_group_in_a_rack_preempts_there() -> None:
         ),
     ],
 )
-def test_what_numbers_alone_can_tell(
+def test_can_survey_needs_identical_pods_without_ports_or_nested_topology(
     objects: list[Manifest], expected: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     asked: list[bool] = []
@@ -384,7 +390,7 @@ def test_what_numbers_alone_can_tell(
         ),
     ],
 )
-def test_what_can_be_stepped_through_all_domains(
+def test_can_fill_domains_allows_mixed_pods_but_no_soft_taints_or_trees(
     nodes: Manifest, objects: list[Manifest], expected: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     asked: list[bool] = []
@@ -400,7 +406,7 @@ def test_what_can_be_stepped_through_all_domains(
     assert all(each.node is not None for each in story.state.pods.values())
 
 
-def test_an_image_on_a_node_tells_nodes_apart() -> None:
+def test_can_fill_domains_is_false_once_a_node_has_the_pod_image() -> None:
     image = {"names": ["app:latest"], "sizeBytes": 500 * 2**20}
     bare, loaded = node("n1", labels={"rack": "r1"}), node("n2", labels={"rack": "r2"})
     loaded["status"]["images"] = [image]
@@ -410,7 +416,7 @@ def test_an_image_on_a_node_tells_nodes_apart() -> None:
     assert not can_fill_domains(branch_of(story), story.state.nodes.usage_for_cycle())
 
 
-def test_a_member_with_a_nominated_node_is_not_stepped() -> None:
+def test_can_fill_domains_is_false_if_a_member_has_nominated_node() -> None:
     story = MemoryLog(node("n1", labels={"rack": "r1"}), *group_with_pods("g", 1, [1, 2], **rack()))
     nominate(story, "g-0", "n1")
     assert not can_fill_domains(branch_of(story), story.state.nodes.usage_for_cycle())
@@ -423,7 +429,7 @@ def branch_of(story: MemoryLog) -> GroupToTry:
     return GroupToTry(gang, members=members)
 
 
-def test_with_all_filters_off_a_group_lacks_nothing_but_pods() -> None:
+def test_group_below_min_count_gets_no_placement_even_with_filters_off() -> None:
     story = MemoryLog(*in_racks(n1="r1 1", n2="r2 1"))
     story.append(ev.SchedulerConfigured(profiles=(Profile(disabled_filters=FILTER_NAMES),)))
     story.add(

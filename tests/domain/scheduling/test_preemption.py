@@ -1,4 +1,4 @@
-"""Preemption: who is evicted for whom, who is spared, what is said and shown, and what is kept free."""
+"""Preemption: the choice of victims, the conditions and messages, and nominated nodes."""
 
 from typing import Any
 
@@ -11,8 +11,8 @@ from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.queue import LastOutcome
 from ganger.worker.object_views import as_api_object
-from support.objects.books import MemoryCluster
 from support.objects.build import Manifest, composite, group, node, pod
+from support.objects.memory_clusters import MemoryCluster
 from support.objects.trees import child_composite, group_with_pods
 
 FOUND = ", pod group preemption: found a placement for podgroup, preempting"
@@ -47,8 +47,8 @@ def running(
     return made
 
 
-def held(manifest: Manifest) -> Manifest:
-    """A Pod that its finalizer keeps on its node once it is evicted."""
+def finalizing(manifest: Manifest) -> Manifest:
+    """Give a Pod a finalizer, so that it stays on its node once it is evicted."""
     manifest["metadata"]["finalizers"] = [HELD]
     manifest["spec"]["terminationGracePeriodSeconds"] = 0
     return manifest
@@ -77,7 +77,7 @@ def budget(name: str, selector: Manifest, *, allowed: int | None = None, **spec:
     return made
 
 
-def after(*manifests: Manifest) -> MemoryCluster:
+def cluster_of(*manifests: Manifest) -> MemoryCluster:
     """A cluster to which `manifests` came as one batch."""
     return MemoryCluster(*CLASSES, *manifests)
 
@@ -91,7 +91,7 @@ def attempts(book: MemoryCluster) -> list[ev.GroupAttempted]:
     return [event.payload for event in book.events if isinstance(event.payload, ev.GroupAttempted)]
 
 
-def text(book: MemoryCluster, kind: str, name: str) -> str:
+def message(book: MemoryCluster, kind: str, name: str) -> str:
     """The message of the condition of an object that waits."""
     objects = book.state.groups if kind == "PodGroup" else book.state.pods
     condition = objects[f"default/{name}"].condition
@@ -107,8 +107,8 @@ def nominations(book: MemoryCluster) -> dict[str, str]:
 # A group
 
 
-def test_a_gang_evicts_whom_it_needs_in_the_batch_of_its_attempt() -> None:
-    book = after(
+def test_gang_attempt_nominations_and_evictions_form_one_decision() -> None:
+    book = cluster_of(
         node("n1", cpu="2"),
         node("n2", cpu="2"),
         running("old", "n1", cpu="1", started=1),
@@ -128,26 +128,28 @@ def test_a_gang_evicts_whom_it_needs_in_the_batch_of_its_attempt() -> None:
     assert decision.attempt.victims == ("default/new",)
     assert nominations(book) == {"g-0": "n1", "g-1": "n2"}
     assert (
-        text(book, "PodGroup", "g")
+        message(book, "PodGroup", "g")
         == f"minCount (2) cannot be satisfied: 1 scheduled, 0 remaining{FOUND} 1 victims"
     )
 
 
-def test_texts_of_members_that_wait_for_a_preemption() -> None:
-    book = after(node("n1", cpu="2"), held(running("low", "n1", cpu="1")), *gang("g", 3, cpu="600m"))
+def test_preempting_gang_members_get_fitted_failed_or_untried_message() -> None:
+    book = cluster_of(
+        node("n1", cpu="2"), finalizing(running("low", "n1", cpu="1")), *gang("g", 3, cpu="600m")
+    )
     book.cycle()
-    assert text(book, "PodGroup", "g") == (
+    assert message(book, "PodGroup", "g") == (
         f"minCount (3) cannot be satisfied: 1 scheduled, 1 remaining{FOUND} 1 victims"
     )
-    assert text(book, "Pod", "g-0") == text(book, "PodGroup", "g")
-    assert text(book, "Pod", "g-1") == "0/1 nodes are available: 1 Insufficient cpu."
-    assert text(book, "Pod", "g-2") == "minCount (3) cannot be satisfied: 1 scheduled, 1 remaining"
+    assert message(book, "Pod", "g-0") == message(book, "PodGroup", "g")
+    assert message(book, "Pod", "g-1") == "0/1 nodes are available: 1 Insufficient cpu."
+    assert message(book, "Pod", "g-2") == "minCount (3) cannot be satisfied: 1 scheduled, 1 remaining"
     assert nominations(book) == {"g-0": "n1", "g-1": "n1", "g-2": "n1"}
 
 
-def test_while_the_victims_end_nobody_else_is_evicted() -> None:
-    book = after(node("n1", cpu="1"), held(running("a", "n1", cpu="1")), *gang("g", 1)).settle()
-    assert text(book, "PodGroup", "g") == (
+def test_gang_evicts_no_further_pods_while_its_victims_terminate() -> None:
+    book = cluster_of(node("n1", cpu="1"), finalizing(running("a", "n1", cpu="1")), *gang("g", 1)).settle()
+    assert message(book, "PodGroup", "g") == (
         "minCount (1) cannot be satisfied: 0 scheduled, 0 remaining, "
         "pod group preemption: ongoing preemption on nominated nodes"
     )
@@ -169,26 +171,26 @@ def test_while_the_victims_end_nobody_else_is_evicted() -> None:
         ),
     ],
 )
-def test_a_gang_that_may_not_or_cannot_be_helped_evicts_nobody(policy: str, answer: str) -> None:
+def test_gang_evicts_nothing_if_policy_is_never_or_it_still_cannot_fit(policy: str, answer: str) -> None:
     calm = {**_class("calm", 100), "preemptionPolicy": policy}
     top = _class("top", 200)
-    book = after(calm, top, node("n1", cpu="2"))
+    book = cluster_of(calm, top, node("n1", cpu="2"))
     book.apply([running("low", "n1", cpu="1"), running("rock", "n1", cpu="1", priorityClassName="top")])
     book.apply(gang("g", 2, priorityClassName="calm"))
     book.settle()
     assert evicted(book) == []
     assert nominations(book) == {}
     refusal = "minCount (2) cannot be satisfied: 0 scheduled, 1 remaining"
-    assert text(book, "PodGroup", "g") == f"{refusal}, pod group preemption: {answer}"
+    assert message(book, "PodGroup", "g") == f"{refusal}, pod group preemption: {answer}"
 
 
 def test_members_beyond_the_minimum_preempt_in_a_cycle_of_their_own() -> None:
-    book = after(node("n1", cpu="2"), running("low", "n1", cpu="1"), *gang("g", 2, least=1))
+    book = cluster_of(node("n1", cpu="2"), running("low", "n1", cpu="1"), *gang("g", 2, least=1))
     book.cycle()
     assert evicted(book) == []
     book.cycle()
     assert evicted(book) == ["low"]
-    assert text(book, "Pod", "g-1") == "0/1 nodes are available: 1 Insufficient cpu."
+    assert message(book, "Pod", "g-1") == "0/1 nodes are available: 1 Insufficient cpu."
     book.settle()
     assert book.state.pods["default/g-1"].node == "n1"
     condition = book.state.groups["default/g"].condition
@@ -218,12 +220,12 @@ HIGH: Manifest = {"priorityClassName": "high"}
         ),
     ],
 )
-def test_who_finds_a_place_in_vain_is_made_room_for_all_the_same(
+def test_preemption_also_evicts_for_fitting_pods_of_failing_child_group(
     children: list[Manifest], nominated: list[str]
 ) -> None:
     old = [running("a", "n1", cpu="1"), running("b", "n1", cpu="1")]
     sibling = group_with_pods("n", 1, [1], parent="t", pods=HIGH, **HIGH)
-    book = after(node("n1", cpu="2"), *old, composite("t", None, **HIGH), *children, *sibling)
+    book = cluster_of(node("n1", cpu="2"), *old, composite("t", None, **HIGH), *children, *sibling)
     book.cycle()
     assert evicted(book) == ["a", "b"]
     assert nominations(book) == dict.fromkeys(nominated, "n1")
@@ -306,8 +308,10 @@ def test_who_finds_a_place_in_vain_is_made_room_for_all_the_same(
     ],
 )
 @pytest.mark.parametrize("preemptor", ["group", "pod"])
-def test_who_goes(others: list[Manifest], victims: list[str], preemptor: str) -> None:
-    book = after(node("n1", cpu="2"), node("n2", cpu="1", taints=[TAINT]), *others)
+def test_victims_are_chosen_by_pdb_priority_group_and_start_time(
+    others: list[Manifest], victims: list[str], preemptor: str
+) -> None:
+    book = cluster_of(node("n1", cpu="2"), node("n2", cpu="1", taints=[TAINT]), *others)
     single = [pod("boss", cpu="1", priorityClassName="high")]
     book.apply(gang("g", 1) if preemptor == "group" else single)
     book.cycle()
@@ -317,7 +321,7 @@ def test_who_goes(others: list[Manifest], victims: list[str], preemptor: str) ->
 # A single Pod
 
 
-def boss(**spec: Any) -> Manifest:
+def preemptor_pod(**spec: Any) -> Manifest:
     return pod("boss", cpu="2", priorityClassName="high", **spec)
 
 
@@ -376,30 +380,32 @@ def boss(**spec: Any) -> Manifest:
         ),
     ],
 )
-def test_which_node_a_single_pod_clears(others: list[Manifest], taken: str) -> None:
-    book = after(node("n1", cpu="2"), node("n2", cpu="2"), *others, boss())
+def test_single_pod_picks_preemption_node_by_pdb_priority_and_start_time(
+    others: list[Manifest], taken: str
+) -> None:
+    book = cluster_of(node("n1", cpu="2"), node("n2", cpu="2"), *others, preemptor_pod())
     book.cycle()
     victims = len(evicted(book))
     assert nominations(book) == {"boss": taken}
-    assert text(book, "Pod", "boss") == (
+    assert message(book, "Pod", "boss") == (
         "0/2 nodes are available: 2 Insufficient cpu. preemption: found a potential placement for pod on "
         f"node {taken}, preempting {victims} victims"
     )
 
 
-def test_a_single_pod_that_no_node_can_be_cleared_for_says_why() -> None:
-    book = after(
+def test_failed_preemption_message_of_single_pod_counts_nodes_by_reason() -> None:
+    book = cluster_of(
         node("n1", cpu="2"),
         node("n2", cpu="2", taints=[TAINT]),
         node("n3", cpu="2"),
         running("a", "n1", cpu="2", priorityClassName="high"),
         running("b", "n3", cpu="1", priorityClassName="high"),
         running("c", "n3", cpu="1"),
-        boss(),
+        preemptor_pod(),
     )
     book.settle()
     assert evicted(book) == []
-    assert text(book, "Pod", "boss") == (
+    assert message(book, "Pod", "boss") == (
         "0/3 nodes are available: 1 node(s) had untolerated taint(s), 2 Insufficient cpu. preemption: "
         "0/3 nodes are available: 1 Insufficient cpu, 1 No preemption victims found for incoming pod, "
         "1 Preemption is not helpful for scheduling."
@@ -407,13 +413,13 @@ def test_a_single_pod_that_no_node_can_be_cleared_for_says_why() -> None:
 
 
 def test_a_single_pod_waits_for_the_end_of_its_victim() -> None:
-    book = after(node("n1", cpu="2"), held(running("a", "n1", cpu="2")), boss()).settle()
-    assert text(book, "Pod", "boss").endswith(
+    book = cluster_of(node("n1", cpu="2"), finalizing(running("a", "n1", cpu="2")), preemptor_pod()).settle()
+    assert message(book, "Pod", "boss").endswith(
         "found a potential placement for pod on node n1, preempting 1 victims"
     )
     book.apply([node("n1", cpu="2", labels={"new": "label"})])
     book.settle()
-    assert text(book, "Pod", "boss").endswith(
+    assert message(book, "Pod", "boss").endswith(
         "preemption: not eligible due to a terminating pod on the nominated node."
     )
     assert evicted(book) == ["a"]
@@ -424,20 +430,20 @@ def test_a_single_pod_waits_for_the_end_of_its_victim() -> None:
 
 
 def near(app: str, key: str = HOST) -> Manifest:
-    return {"podAffinity": {REQUIRED: [of(app, key)]}}
+    return {"podAffinity": {REQUIRED: [term_for(app, key)]}}
 
 
 def apart(app: str, key: str = HOST) -> Manifest:
-    return {"podAntiAffinity": {REQUIRED: [of(app, key)]}}
+    return {"podAntiAffinity": {REQUIRED: [term_for(app, key)]}}
 
 
-def of(app: str, key: str) -> Manifest:
+def term_for(app: str, key: str) -> Manifest:
     return {"topologyKey": key, "labelSelector": {"matchLabels": {"app": app}}}
 
 
 def evenly(app: str, key: str = ZONE) -> list[Manifest]:
     hard = {"maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule", "nodeAffinityPolicy": "Ignore"}
-    return [{**of(app, key), **hard}]
+    return [{**term_for(app, key), **hard}]
 
 
 def in_zone(name: str, zone: str) -> Manifest:
@@ -449,9 +455,11 @@ def labelled(manifest: Manifest, app: str) -> Manifest:
     return manifest
 
 
-def ending(manifest: Manifest) -> Manifest:
+def terminating(manifest: Manifest) -> Manifest:
     """A Pod on a node that is being deleted already."""
-    held(manifest)["metadata"].update(deletionTimestamp="2025-12-31T23:59:00Z", deletionGracePeriodSeconds=0)
+    finalizing(manifest)["metadata"].update(
+        deletionTimestamp="2025-12-31T23:59:00Z", deletionGracePeriodSeconds=0
+    )
     return manifest
 
 
@@ -494,7 +502,7 @@ def ending(manifest: Manifest) -> Manifest:
         pytest.param(
             [
                 running("a", "n1", app="g"),
-                ending(running("b", "n2", app="g")),
+                terminating(running("b", "n2", app="g")),
                 running("c", "n3", cpu="2", app="db"),
             ],
             {"topologySpreadConstraints": evenly("g")},
@@ -514,20 +522,20 @@ def ending(manifest: Manifest) -> Manifest:
         ),
     ],
 )
-def test_who_goes_by_the_rules_of_both_sides(
+def test_gang_evicts_pods_that_conflict_by_anti_affinity_or_spread(
     others: list[Manifest], wants: Manifest, victims: list[str]
 ) -> None:
-    book = after(in_zone("n1", "a"), in_zone("n2", "a"), in_zone("n3", "b"), *others)
+    book = cluster_of(in_zone("n1", "a"), in_zone("n2", "a"), in_zone("n3", "b"), *others)
     member = pod("g-0", group="g", priorityClassName="high", nodeSelector={HOST: "n1"}, **wants)
     book.apply([group("g", 1, priorityClassName="high"), labelled(member, "g")])
     book.cycle()
     assert evicted(book) == victims
 
 
-def test_members_are_judged_after_those_before_them() -> None:
-    """The first begins a series, which the second joins: whoever would have to be near it goes, too."""
+def test_victim_reprieve_checks_member_affinity_in_placement_order() -> None:
+    """The first member matches only itself, so a matching Pod in another zone is evicted too."""
     full, like = running("full", "n1", cpu="2"), running("like", "n3", cpu="2", app="g")
-    book = after(in_zone("n1", "a"), in_zone("n3", "b"), full, like)
+    book = cluster_of(in_zone("n1", "a"), in_zone("n3", "b"), full, like)
     rules: Manifest = {"priorityClassName": "high", "affinity": near("g", ZONE)}
     members = [labelled(pod(f"g-{number}", cpu="1", group="g", **rules), "g") for number in range(2)]
     book.apply([group("g", 2, priorityClassName="high"), *members])
@@ -570,31 +578,31 @@ def test_members_are_judged_after_those_before_them() -> None:
         ),
     ],
 )
-def test_which_node_a_single_pod_clears_among_rules(
+def test_single_pod_preempts_on_node_where_anti_affinity_can_be_met(
     others: list[Manifest], taken: str, victims: list[str]
 ) -> None:
-    book = after(node("n1", cpu="2"), node("n2", cpu="2"), *others)
+    book = cluster_of(node("n1", cpu="2"), node("n2", cpu="2"), *others)
     book.apply([pod("boss", priorityClassName="high", affinity=apart("web"))])
     book.cycle()
     assert evicted(book) == victims
     assert nominations(book) == {"boss": taken}
 
 
-def test_for_a_single_pod_nobody_goes_from_another_node() -> None:
+def test_single_pod_does_not_preempt_across_nodes_for_zone_anti_affinity() -> None:
     one, other = running("a", "n1", app="web"), running("b", "n2", app="web")
-    book = after(in_zone("n1", "a"), in_zone("n2", "a"), one, other)
+    book = cluster_of(in_zone("n1", "a"), in_zone("n2", "a"), one, other)
     book.apply([pod("boss", priorityClassName="high", affinity=apart("web", ZONE))])
     book.settle()
     assert evicted(book) == []
     refused = "0/2 nodes are available: 2 node(s) didn't match pod anti-affinity rules."
-    assert text(book, "Pod", "boss") == f"{refused} preemption: {refused}"
+    assert message(book, "Pod", "boss") == f"{refused} preemption: {refused}"
 
 
-def test_a_unit_that_comes_to_a_node_can_be_cleared_from_it_with_the_pod_that_keeps_others_away() -> None:
+def test_blocking_group_is_evicted_whole_once_a_member_is_on_target_node() -> None:
     fence = running("w-0", "n2", group="w", affinity=apart("boss", ZONE))
     whole = group("w", 1, disruptionMode={"all": {}})
-    book = after(in_zone("n1", "a"), in_zone("n2", "a"), whole, fence)
-    book.apply([labelled(boss(nodeSelector={HOST: "n1"}), "boss")])
+    book = cluster_of(in_zone("n1", "a"), in_zone("n2", "a"), whole, fence)
+    book.apply([labelled(preemptor_pod(nodeSelector={HOST: "n1"}), "boss")])
     book.settle()
     assert evicted(book) == []
     book.apply([running("w-1", "n1", group="w")])
@@ -603,7 +611,7 @@ def test_a_unit_that_comes_to_a_node_can_be_cleared_from_it_with_the_pod_that_ke
     assert book.state.pods["default/boss"].node == "n1"
 
 
-# What is kept free, and for whom
+# Nominated nodes
 
 
 @pytest.mark.parametrize(
@@ -614,17 +622,21 @@ def test_a_unit_that_comes_to_a_node_can_be_cleared_from_it_with_the_pod_that_ke
         pytest.param("top", "n1", id="for higher rank"),
     ],
 )
-def test_room_is_kept_for_nominated_pods(late: str, on: str | None) -> None:
+def test_only_higher_priority_pod_may_use_capacity_of_nominated_pod(late: str, on: str | None) -> None:
     top = _class("top", 200)
-    book = after(top, node("n1", cpu="3"), held(running("a", "n1", cpu="2")), boss()).settle()
+    book = cluster_of(
+        top, node("n1", cpu="3"), finalizing(running("a", "n1", cpu="2")), preemptor_pod()
+    ).settle()
     assert nominations(book) == {"boss": "n1"}
     book.apply([pod("late", cpu="1", priorityClassName=late)])
     book.settle()
     assert book.state.pods["default/late"].node == on
 
 
-def test_a_single_pod_takes_the_nominations_of_lower_ones_away() -> None:
-    book = after(_class("top", 200), node("n1", cpu="2"), held(running("a", "n1", cpu="2")), boss()).settle()
+def test_preempting_pod_clears_nominations_of_lower_priority_pods() -> None:
+    book = cluster_of(
+        _class("top", 200), node("n1", cpu="2"), finalizing(running("a", "n1", cpu="2")), preemptor_pod()
+    ).settle()
     book.apply([pod("late", cpu="2", priorityClassName="top")])
     book.cycle()
     assert nominations(book) == {"late": "n1"}
@@ -632,7 +644,7 @@ def test_a_single_pod_takes_the_nominations_of_lower_ones_away() -> None:
 
 
 def test_a_refused_attempt_clears_nominations() -> None:
-    book = after(node("n1", cpu="1"), held(running("a", "n1", cpu="1")), *gang("g", 1)).settle()
+    book = cluster_of(node("n1", cpu="1"), finalizing(running("a", "n1", cpu="1")), *gang("g", 1)).settle()
     assert nominations(book) == {"g-0": "n1"}
     book.delete("Node", "n1")
     book.settle()
@@ -648,20 +660,22 @@ def test_a_refused_attempt_clears_nominations() -> None:
         pytest.param({}, "n1", id="does not mind"),
     ],
 )
-def test_rules_see_who_is_nominated(late: Manifest, on: str | None) -> None:
-    book = after(node("n1", cpu="3"), held(running("a", "n1", cpu="2")), labelled(boss(), "boss")).settle()
+def test_nominated_pod_counts_for_anti_affinity_but_not_for_affinity(late: Manifest, on: str | None) -> None:
+    book = cluster_of(
+        node("n1", cpu="3"), finalizing(running("a", "n1", cpu="2")), labelled(preemptor_pod(), "boss")
+    ).settle()
     assert nominations(book) == {"boss": "n1"}
     book.apply([pod("late", **late)])
     book.settle()
     assert book.state.pods["default/late"].node == on
 
 
-def test_who_is_nominated_keeps_others_away() -> None:
-    keeps = boss(affinity=apart("late"))
-    book = after(node("n1", cpu="3"), held(running("a", "n1", cpu="2")), keeps).settle()
+def test_anti_affinity_of_nominated_pod_blocks_new_pod() -> None:
+    keeps = preemptor_pod(affinity=apart("late"))
+    book = cluster_of(node("n1", cpu="3"), finalizing(running("a", "n1", cpu="2")), keeps).settle()
     book.apply([labelled(pod("late"), "late")])
     book.settle()
-    assert text(book, "Pod", "late").startswith(
+    assert message(book, "Pod", "late").startswith(
         "0/1 nodes are available: 1 node(s) didn't satisfy existing pods anti-affinity rules."
     )
 
@@ -669,13 +683,13 @@ def test_who_is_nominated_keeps_others_away() -> None:
 # What is shown
 
 
-def test_what_victims_and_their_groups_show() -> None:
-    book = after(
+def test_disruption_target_is_set_on_victims_and_groups_evicted_whole() -> None:
+    book = cluster_of(
         node("n1", cpu="2"),
         group("w", 1, disruptionMode={"all": {}}),
         group("s", 1),
-        held(running("w-0", "n1", cpu="1", group="w")),
-        held(running("s-0", "n1", cpu="1", group="s")),
+        finalizing(running("w-0", "n1", cpu="1", group="w")),
+        finalizing(running("s-0", "n1", cpu="1", group="s")),
         *gang("g", 2),
     )
     book.cycle()
@@ -702,7 +716,7 @@ def test_what_victims_and_their_groups_show() -> None:
 
 def test_an_eviction_uses_the_grace_period_of_the_pod() -> None:
     slow = running("a", "n1", cpu="2", terminationGracePeriodSeconds=40)
-    book = after(node("n1", cpu="2"), slow, boss())
+    book = cluster_of(node("n1", cpu="2"), slow, preemptor_pod())
     book.cycle()
     deletion = book.state.pods["default/a"].deletion
     assert deletion == ev.Deletion(at=book.now, grace=40)
@@ -712,8 +726,8 @@ def test_an_eviction_uses_the_grace_period_of_the_pod() -> None:
 
 
 @pytest.mark.parametrize("subject", ["PodGroup/default/g", "Pod/default/g-0"])
-def test_why_says_whose_end_is_waited_for(subject: str) -> None:
-    book = after(node("n1", cpu="1"), held(running("a", "n1", cpu="1")), *gang("g", 1)).settle()
+def test_why_names_terminating_victim_that_preemptor_waits_for(subject: str) -> None:
+    book = cluster_of(node("n1", cpu="1"), finalizing(running("a", "n1", cpu="1")), *gang("g", 1)).settle()
     told = book.why(subject)
     assert told.verdict is VerdictKind.WAITING_ON_PREEMPTION
     assert told.note.startswith("it waits for Pod default/a to end, evicted at 2026-01-01T00:00:00Z; ")
@@ -726,7 +740,7 @@ def test_why_says_whose_end_is_waited_for(subject: str) -> None:
 
 
 def _with_victim() -> tuple[MemoryCluster, Decision]:
-    book = after(node("n1", cpu="2"), running("a", "n1", cpu="2"), running("b", "n1"), boss())
+    book = cluster_of(node("n1", cpu="2"), running("a", "n1", cpu="2"), running("b", "n1"), preemptor_pod())
     decision = decide(book.state, book.now)
     assert decision is not None
     assert decision.victims == {"default/a"}
@@ -745,7 +759,7 @@ def _with_victim() -> tuple[MemoryCluster, Decision]:
         pytest.param(lambda book: book.apply([node("n9")]), True, id="another node came"),
     ],
 )
-def test_which_changes_a_decision_with_victims_survives(change: Any, still: bool) -> None:
+def test_preemption_decision_is_invalidated_only_by_conflicting_changes(change: Any, still: bool) -> None:
     book, decision = _with_victim()
     change(book)
     later = book.events[decision.snapshot :]

@@ -1,4 +1,4 @@
-"""A decision made under rules about other Pods stands only while nobody whom they could see changed."""
+"""A decision that depends on inter-Pod rules is invalidated by changes that those rules can see."""
 
 import pytest
 
@@ -51,7 +51,9 @@ def bound(name: str, uid: str | None = None) -> ev.Payload:
         pytest.param(PLAIN, event_for_manifest(NAMESPACE), True, id="a namespace comes, without rules"),
     ],
 )
-def test_stands(world: list[Manifest], payload: ev.Payload, expected: bool) -> None:
+def test_inter_pod_rules_make_changes_on_other_nodes_invalidate_decision(
+    world: list[Manifest], payload: ev.Payload, expected: bool
+) -> None:
     story = MemoryLog(*world)
     decision = decide(story.state, story.now)
     assert decision is not None

@@ -1,4 +1,4 @@
-"""Trees of composite groups: who starts, and what every level says.
+"""Trees of composite groups: which groups start, and the condition of each level.
 
 Sources: kube-scheduler 1.37.2 and, for the words of composites, 1.38; KEP-6012.
 """
@@ -13,8 +13,8 @@ from hypothesis import strategies as st
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.commit_check import is_still_valid
 from ganger.domain.scheduling.cycle import decide
-from support.objects.books import missed_retries
 from support.objects.build import Manifest, MemoryLog, composite, event_for_manifest, group, node, pod
+from support.objects.memory_clusters import missed_retries
 from support.objects.trees import (
     NO_VICTIMS,
     WRAP,
@@ -40,7 +40,7 @@ def farm(min_groups: int) -> MemoryLog:
     )
 
 
-def test_a_child_that_fails_gives_its_room_to_the_next() -> None:
+def test_capacity_tried_by_failed_child_group_is_free_for_next_sibling() -> None:
     story = farm(1)
     decision = decide(story.state, story.now)
     assert decision is not None
@@ -65,7 +65,7 @@ def test_a_child_that_fails_gives_its_room_to_the_next() -> None:
     assert children[2].text == f'parent composite pod group "farm" is unschedulable: {FLAG}'
 
 
-def test_a_minimum_out_of_reach_stops_before_the_next_child() -> None:
+def test_unreachable_min_group_count_skips_remaining_children() -> None:
     story = farm(3).decide()
     needs = "minGroupCount (3) cannot be satisfied: 0 scheduled, 2 remaining"
     down = f'parent composite pod group "farm" is unschedulable: {WRAP}{needs}'
@@ -77,7 +77,7 @@ def test_a_minimum_out_of_reach_stops_before_the_next_child() -> None:
     }
 
 
-def test_a_child_that_fits_goes_down_with_its_parent() -> None:
+def test_fitting_child_group_is_unschedulable_if_its_parent_fails() -> None:
     story = MemoryLog(
         node("n", cpu="3"),
         composite("pair", 2),
@@ -111,7 +111,7 @@ def three_levels() -> MemoryLog:
     )
 
 
-def test_each_level_says_which_level_failed() -> None:
+def test_condition_of_each_group_names_own_failure_or_failed_ancestor() -> None:
     story = three_levels().decide()
     top = WRAP + "minGroupCount (2) cannot be satisfied: 0 scheduled, 1 remaining"
     mid = WRAP + "minGroupCount (2) cannot be satisfied: 1 scheduled, 0 remaining"
@@ -127,7 +127,7 @@ def test_each_level_says_which_level_failed() -> None:
     }
 
 
-def test_an_attempt_has_one_finding_a_group_in_the_order_of_the_tree() -> None:
+def test_attempt_has_one_finding_per_group_in_depth_first_order() -> None:
     story = three_levels()
     decision = decide(story.state, story.now)
     assert decision is not None
@@ -203,14 +203,16 @@ def test_an_attempt_has_one_finding_a_group_in_the_order_of_the_tree() -> None:
         ),
     ],
 )
-def test_what_is_enough(objects: list[Manifest], outcome: str) -> None:
+def test_composite_is_scheduled_if_enough_children_fit_or_already_run(
+    objects: list[Manifest], outcome: str
+) -> None:
     story = MemoryLog(node("n", cpu="4"), *objects)
     decision = decide(story.state, story.now)
     assert decision is not None
     assert decision.attempt.outcome == outcome
 
 
-def test_a_leaf_without_pods_in_a_tree_that_fails() -> None:
+def test_empty_pod_group_in_failed_tree_gets_generic_unschedulable_message() -> None:
     story = MemoryLog(
         node("n", cpu="1"),
         composite("t", 1),
@@ -255,14 +257,16 @@ def test_a_leaf_without_pods_in_a_tree_that_fails() -> None:
         ),
     ],
 )
-def test_what_is_an_error_of_the_whole_tree(objects: list[Manifest], text: str) -> None:
+def test_priority_policy_mismatch_or_excess_depth_is_error_for_whole_tree(
+    objects: list[Manifest], text: str
+) -> None:
     story = MemoryLog(node("n", cpu="9"), *objects).decide()
     groups = [f"{made['kind']}/{made['metadata']['name']}" for made in objects if made["kind"] != "Pod"]
     assert set(said(story, *groups, "Pod/a-0").values()) == {text}
     assert reasons(story) == {"SchedulerError"}
 
 
-def test_an_error_below_stops_the_tree_and_not_the_words_of_those_that_failed() -> None:
+def test_child_error_fails_tree_but_earlier_failed_child_retains_message() -> None:
     racks = [node("n1", cpu="2", labels={"rack": "r1"}), node("n2", cpu="2", labels={"rack": "r2"})]
     story = MemoryLog(
         *racks,
@@ -295,7 +299,7 @@ def low(name: str, on: str, cpu: str, in_group: str | None = None) -> Manifest:
 
 
 def victims_of(*objects: Manifest) -> tuple[tuple[str, ...], set[str]]:
-    """Whom the tree of `objects` evicts, and what it calls itself."""
+    """Return the victims of the tree of `objects`, and the preemptor's kind in their messages."""
     story = MemoryLog(*objects)
     decision = decide(story.state, story.now)
     assert decision is not None
@@ -304,7 +308,7 @@ def victims_of(*objects: Manifest) -> tuple[tuple[str, ...], set[str]]:
     return decision.attempt.victims, {made.message.rpartition(" ")[2] for made in evicted}
 
 
-def high(name: str, cpus: list[int], **spec: object) -> list[Manifest]:
+def urgent_tree(name: str, cpus: list[int], **spec: object) -> list[Manifest]:
     """A tree of priority 100 with one child for each number of cores, all of which are needed."""
     return [
         composite(name, len(cpus), priority=100, **spec),
@@ -318,13 +322,13 @@ def high(name: str, cpus: list[int], **spec: object) -> list[Manifest]:
     ]
 
 
-def test_a_tree_evicts_for_all_of_its_children() -> None:
+def test_composite_preempts_victims_for_all_its_child_groups() -> None:
     victims, kinds = victims_of(
         node("n1", cpu="4"),
         node("n2", cpu="4"),
         low("one", "n1", "4"),
         low("two", "n2", "4"),
-        *high("t", [4, 3]),
+        *urgent_tree("t", [4, 3]),
     )
     assert victims == ("default/one", "default/two")
     assert kinds == {"compositepodgroup"}
@@ -339,7 +343,9 @@ def test_a_tree_evicts_for_all_of_its_children() -> None:
         pytest.param({"all": {}}, {}, {"all": {}}, 4, id="the highest decides"),
     ],
 )
-def test_what_goes_together(top: Manifest, middle: Manifest, bottom: Manifest, victims: int) -> None:
+def test_highest_group_with_disruption_mode_all_is_evicted_whole(
+    top: Manifest, middle: Manifest, bottom: Manifest, victims: int
+) -> None:
     """`a` has a Pod on the node that is wanted and one elsewhere, `b` and `c` run elsewhere."""
 
     def mode(of: Manifest) -> Manifest:
@@ -357,24 +363,24 @@ def test_what_goes_together(top: Manifest, middle: Manifest, bottom: Manifest, v
         low("a-1", "n2", "1", "a"),
         low("b-0", "n2", "1", "b"),
         low("c-0", "n2", "1", "c"),
-        *high("t", [4]),
+        *urgent_tree("t", [4]),
     )
     assert len(evicted) == victims
 
 
-def test_a_unit_has_the_priority_of_its_root() -> None:
+def test_pod_in_tree_is_protected_from_preemption_by_priority_of_root() -> None:
     victims, _ = victims_of(
         node("n", cpu="4"),
         composite("rich", 1, priority=1000),
         *group_with_pods("a", 1, [], parent="rich"),
         low("a-0", "n", "2", "a"),
         low("b", "n", "2"),
-        *high("t", [2]),
+        *urgent_tree("t", [2]),
     )
     assert victims == ("default/b",)
 
 
-def test_a_group_of_the_tree_that_changes_undoes_a_decision() -> None:
+def test_update_of_group_in_the_tree_invalidates_uncommitted_decision() -> None:
     story = three_levels()
     decision = decide(story.state, story.now)
     assert decision is not None
@@ -389,7 +395,7 @@ def test_a_group_of_the_tree_that_changes_undoes_a_decision() -> None:
     ]
 
 
-def test_a_node_that_holds_a_group_to_its_domain_undoes_a_decision() -> None:
+def test_relabelling_node_of_running_member_invalidates_topology_decision() -> None:
     story = MemoryLog(
         node("n1", cpu="1", labels={"rack": "r1"}),
         node("n2", cpu="4", labels={"rack": "r1"}),
@@ -417,7 +423,7 @@ def test_a_node_that_holds_a_group_to_its_domain_undoes_a_decision() -> None:
         pytest.param(True, None, True, id="in no tree"),
     ],
 )
-def test_a_pod_that_runs_in_a_new_group_of_the_tree_undoes_a_decision(
+def test_bound_pod_in_new_group_of_the_tree_invalidates_decision(
     known: bool, parent: str | None, stood: bool
 ) -> None:
     """It may run in another domain than the decision chose."""
@@ -497,7 +503,7 @@ GREEDY = [
         ),
     ],
 )
-def test_how_siblings_divide(
+def test_siblings_lean_places_minimums_first_if_more_groups_then_start(
     division: str, cores: str, objects: list[Manifest], expected: tuple[bool, dict[str, int]]
 ) -> None:
     assert siblings(division, node("n", cpu=cores, labels={"rack": "r"}), *objects) == expected
@@ -554,7 +560,7 @@ def nested(*below: Manifest, minimum: int = 2, **constraint: Manifest) -> list[M
         ),
     ],
 )
-def test_composites_are_held_to_their_minimum_of_groups(
+def test_lean_pass_gives_nested_composites_only_their_minimum_first(
     cores: str, objects: list[Manifest], expected: tuple[bool, dict[str, int]]
 ) -> None:
     assert siblings("lean", node("n", cpu=cores, labels={"rack": "r"}), *objects) == expected
@@ -564,7 +570,7 @@ def test_composites_are_held_to_their_minimum_of_groups(
     "above",
     [pytest.param("a", id="the greedy pass has it"), pytest.param("c", id="only the lean pass has it")],
 )
-def test_an_error_in_a_group_that_the_lean_pass_comes_to_last_starts_nobody(above: str) -> None:
+def test_error_in_last_group_of_lean_pass_leaves_whole_tree_unbound(above: str) -> None:
     """One member of `z` runs where no zone is; without it, the lean pass would start the tree."""
     objects = [
         *nested(minimum=3),
@@ -577,7 +583,7 @@ def test_an_error_in_a_group_that_the_lean_pass_comes_to_last_starts_nobody(abov
     assert siblings("lean", host, *objects, culprit) == (False, {})
 
 
-def test_a_tree_of_racks_is_tried_again_when_anything_moves() -> None:
+def test_tree_with_rack_constraints_is_retried_when_another_pod_is_bound() -> None:
     """The first child takes the fuller rack: more use of one rack can make room in the other."""
     story = MemoryLog(
         node("n1", cpu="6", labels={"rack": "r1"}),
@@ -606,7 +612,7 @@ TAINTS = [{"key": "k", "value": "v", "effect": "NoSchedule"}]
         pytest.param(node("c", cpu="900m", labels={"rack": "r2"}), "900m", True, id="too small"),
     ],
 )
-def test_what_is_in_use_on_a_node_that_nobody_could_have_decides_about_racks(
+def test_usage_change_on_ineligible_node_changes_rack_choice_and_retries(
     other: Manifest, on_it: str, comes: bool
 ) -> None:
     """`a` chooses the fuller rack, whoever fills it; `b` fits into one of them only."""
@@ -630,8 +636,8 @@ def test_what_is_in_use_on_a_node_that_nobody_could_have_decides_about_racks(
 
 
 @given(st.integers(0, 2**32))
-def test_nobody_who_chooses_racks_sleeps_where_another_choice_would_do(seed: int) -> None:
-    """Two racks of two nodes, one of which nobody could have, on which other Pods come and go."""
+def test_tree_with_rack_constraints_misses_no_retry_under_pod_churn(seed: int) -> None:
+    """Two racks, each with one schedulable and one cordoned node, on which other Pods come and go."""
     random = Random(seed)
     hosts = [
         node(f"n{number}", cpu=str(random.choice((2, 3, 4, 6))), labels={"rack": f"r{number % 2}"},
@@ -655,7 +661,7 @@ def test_nobody_who_chooses_racks_sleeps_where_another_choice_would_do(seed: int
         story.wait(120).decide()
 
 
-def test_an_error_about_domains_is_tried_again_when_a_node_changes() -> None:
+def test_group_with_topology_domain_error_is_retried_after_node_relabel() -> None:
     story = MemoryLog(
         node("n1", cpu="2", labels={"rack": "r1"}),
         node("n2", cpu="2", labels={"rack": "r2"}),

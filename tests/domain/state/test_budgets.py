@@ -48,7 +48,7 @@ def expression(operator: str, *values: str) -> Manifest:
         pytest.param(expression("DoesNotExist"), "-", id="DoesNotExist"),
     ],
 )
-def test_whom_a_budget_protects(selector: Manifest | None, protected: str) -> None:
+def test_pdb_protects_pods_matching_its_non_empty_selector(selector: Manifest | None, protected: str) -> None:
     budget = parse_budget("default/k", {"spec": {} if selector is None else {"selector": selector}})
     pods = {"a": pod("a", app="a"), "b": pod("b", app="b"), "-": pod("c")}
     assert "".join(name for name, one in pods.items() if budget.protects(one)) == protected
@@ -72,7 +72,9 @@ def test_a_budget_protects_in_its_own_namespace_only() -> None:
         pytest.param({}, 3, 0, id="nothing asked for"),
     ],
 )
-def test_what_the_controller_counts(spec: Manifest, allowed: int, desired: int) -> None:
+def test_pdb_disruptions_allowed_follow_min_available_or_max_unavailable(
+    spec: Manifest, allowed: int, desired: int
+) -> None:
     """Five are expected: three that run, one that starts, one that ends; a sixth has ended."""
     pods = [
         *(pod(f"run-{number}", app="a") for number in range(3)),
@@ -89,12 +91,12 @@ def test_what_the_controller_counts(spec: Manifest, allowed: int, desired: int) 
     assert allowed_disruptions(budget, by_key) == allowed
 
 
-def test_a_written_status_counts_for_more() -> None:
+def test_disruptions_allowed_in_pdb_status_overrides_computed_value() -> None:
     manifest = {"spec": {"minAvailable": 1}, "status": {"disruptionsAllowed": 7}}
     assert allowed_disruptions(parse_budget("default/k", manifest), {}) == 7
 
 
-def test_no_disruption_is_allowed_of_nobody() -> None:
+def test_pdb_without_matching_pods_allows_zero_disruptions() -> None:
     selector = {"matchLabels": {"app": "a"}}
     budget = parse_budget("default/k", {"spec": {"maxUnavailable": 3, "selector": selector}})
     assert compute_budget_status(budget, {}).allowed == 0

@@ -1,4 +1,4 @@
-"""Columns: what goes in comes out, and what is equal comes out as one object."""
+"""Packed columns round-trip their values, and return equal values as one object."""
 
 import msgspec
 import pytest
@@ -13,14 +13,14 @@ INT64 = st.integers(-(2**63), 2**63 - 1)
 
 
 @given(WORDS)
-def test_distinct_values(column: list[str | None]) -> None:
+def test_distinct_column_round_trips_and_stores_each_value_once(column: list[str | None]) -> None:
     packed = Distinct.of(column)
     assert packed.read() == column
     assert packed.values == list(dict.fromkeys(column))
     assert packed.mask_where(lambda word: word is None).tolist() == [word is None for word in column]
 
 
-def test_equal_values_come_out_as_one_object_which_may_be_one_that_is_there_already() -> None:
+def test_distinct_column_interns_equal_values_to_a_known_object() -> None:
     parts = ["default/", "g"]
     packed = Distinct.of(["".join(parts) for _ in range(3)] + [None])
     known = "".join(parts)
@@ -30,7 +30,7 @@ def test_equal_values_come_out_as_one_object_which_may_be_one_that_is_there_alre
 
 
 @given(st.lists(st.tuples(INT64, INT64 | st.none())))
-def test_numbers(pairs: list[tuple[int, int | None]]) -> None:
+def test_number_columns_round_trip_and_share_equal_int_objects(pairs: list[tuple[int, int | None]]) -> None:
     first = [one for one, _ in pairs]
     second = [one if other is None else other for one, other in pairs]
     read = Numbers.of(first).read()
@@ -40,7 +40,7 @@ def test_numbers(pairs: list[tuple[int, int | None]]) -> None:
 
 
 @given(st.lists(st.binary(min_size=16, max_size=16) | st.text()))
-def test_uids(column: list[bytes | str]) -> None:
+def test_uid_column_round_trips_binary_and_string_uids(column: list[bytes | str]) -> None:
     assert Uids.of(column).read() == column
 
 
@@ -56,18 +56,18 @@ def test_uids(column: list[bytes | str]) -> None:
         pytest.param(Uids(bytes(16), {1: "a"}), "does not have", id="a uid for nobody"),
     ],
 )
-def test_a_column_that_cannot_be(column: Distinct[str] | Numbers | Uids, text: str) -> None:
+def test_reading_corrupt_column_raises_value_error(column: Distinct[str] | Numbers | Uids, text: str) -> None:
     with pytest.raises(ValueError, match=text):
         column.read()
 
 
-def test_columns_of_one_table_are_of_one_length() -> None:
+def test_pod_columns_of_different_lengths_raise_value_error() -> None:
     table = PodColumns.of(list(MemoryLog(pod("a")).state.pods.values()))
     with pytest.raises(ValueError, match="differ in length"):
         msgspec.structs.replace(table, keys=["default/a", "default/b"]).read({})
 
 
-def test_pods_come_out_as_they_went_in() -> None:
+def test_pods_round_trip_through_pod_columns() -> None:
     story = MemoryLog(
         node("n"),
         group("g", 2),

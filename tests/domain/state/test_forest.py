@@ -1,4 +1,4 @@
-"""Trees of groups: who is above whom, whole trees and broken ones, and quorums kept as things come and go."""
+"""Trees of groups: ancestors, broken trees, and quorums as groups and Pods come and go."""
 
 import sys
 from collections.abc import Callable
@@ -23,7 +23,7 @@ def under(parent: str) -> dict[str, str]:
     return {"parentCompositePodGroupName": parent}
 
 
-def line(length: int) -> list[dict]:
+def group_chain(length: int) -> list[dict]:
     """Composites `l1` to `l<length>`, each below the one before, and the PodGroup `g` below the last."""
     made = [composite("l1", 1)]
     made += [composite(f"l{level}", 1, **under(f"l{level - 1}")) for level in range(2, length + 1)]
@@ -83,7 +83,7 @@ def is_in_ring(state: State, of: Group) -> bool:
 
 
 @given(forests())
-def test_what_is_kept_is_what_the_plain_definitions_say(steps: list[ForestStep]) -> None:
+def test_incremental_ancestors_and_quorums_match_naive_computation(steps: list[ForestStep]) -> None:
     story = MemoryLog(node("n"))
     for number, step in enumerate(steps):
         take_step(story, step, f"uid-{number}")
@@ -99,7 +99,7 @@ def test_what_is_kept_is_what_the_plain_definitions_say(steps: list[ForestStep])
 
 
 @given(forests())
-def test_who_waits_waits_as_one_entity_per_root(steps: list[ForestStep]) -> None:
+def test_pending_pods_are_queued_as_one_entity_per_root_group(steps: list[ForestStep]) -> None:
     story = MemoryLog(node("n"))
     for number, step in enumerate(steps):
         take_step(story, step, f"uid-{number}")
@@ -129,7 +129,7 @@ def test_who_waits_waits_as_one_entity_per_root(steps: list[ForestStep]) -> None
 
 
 @given(forests())
-def test_a_state_that_was_encoded_keeps_the_same_forest(steps: list[ForestStep]) -> None:
+def test_group_trees_and_quorums_survive_snapshot_round_trip(steps: list[ForestStep]) -> None:
     story = MemoryLog(node("n"))
     for number, step in enumerate(steps):
         take_step(story, step, f"uid-{number}")
@@ -149,7 +149,7 @@ def test_a_state_that_was_encoded_keeps_the_same_forest(steps: list[ForestStep])
 
 
 @pytest.mark.parametrize("length", [1, 2, 3, MAX_TREE_LEVELS + 2])
-def test_a_ring_does_not_keep_itself_ready(length: int) -> None:
+def test_parent_cycle_of_composites_does_not_sustain_its_own_quorum(length: int) -> None:
     def ready_groups() -> set[str]:
         folded, restored = (
             {each.name for each in all_groups(state) if state.forest.has_quorum(each)}
@@ -158,7 +158,7 @@ def test_a_ring_does_not_keep_itself_ready(length: int) -> None:
         assert folded == restored
         return folded
 
-    story = MemoryLog(*line(length), pod("g-0", group="g"))
+    story = MemoryLog(*group_chain(length), pod("g-0", group="g"))
     whole_line = ready_groups()
     assert len(whole_line) == length + 1
     story.append(event_for_manifest(composite("l1", 1, **under(f"l{length}")), "Updated"))
@@ -240,7 +240,7 @@ def test_a_ring_does_not_keep_itself_ready(length: int) -> None:
             id="a ring",
         ),
         pytest.param(
-            line(MAX_TREE_LEVELS - 1),
+            group_chain(MAX_TREE_LEVELS - 1),
             ("g", *(f"l{level}" for level in range(MAX_TREE_LEVELS - 1, 0, -1))),
             None,
             None,
@@ -248,7 +248,7 @@ def test_a_ring_does_not_keep_itself_ready(length: int) -> None:
             id="as many levels as are looked at",
         ),
         pytest.param(
-            line(MAX_TREE_LEVELS),
+            group_chain(MAX_TREE_LEVELS),
             ("g", *(f"l{level}" for level in range(MAX_TREE_LEVELS, 0, -1))),
             Flaw.DEPTH,
             None,
@@ -257,7 +257,7 @@ def test_a_ring_does_not_keep_itself_ready(length: int) -> None:
         ),
     ],
 )
-def test_the_way_to_the_root(
+def test_root_of_lists_ancestors_and_flags_missing_cyclic_or_deep_chain(
     objects: list[dict], groups: tuple[str, ...], flaw: Flaw | None, missing: str | None, name: str
 ) -> None:
     state = MemoryLog(*objects, pod("p", group="g")).state
@@ -275,18 +275,18 @@ def names(tree: Tree) -> Any:
     return {tree.group.name: [names(child) for child in tree.children]} if tree.children else tree.group.name
 
 
-def born(manifest: dict, second: int) -> dict:
+def created_at(manifest: dict, second: int) -> dict:
     stamp = f"2026-01-01T00:00:0{second}Z"
     return {**manifest, "metadata": {**manifest["metadata"], "creationTimestamp": stamp}}
 
 
-def test_children_by_age_name_and_kind() -> None:
+def test_child_groups_are_ordered_by_creation_time_name_and_kind() -> None:
     story = MemoryLog(
-        born(group("b", **under("root")), 1),
-        born(group("c", **under("root")), 0),
-        born(composite("b", **under("root")), 1),
-        born(composite("a", **under("root")), 1),
-        born(group("below", **under("b")), 0),
+        created_at(group("b", **under("root")), 1),
+        created_at(group("c", **under("root")), 0),
+        created_at(composite("b", **under("root")), 1),
+        created_at(composite("a", **under("root")), 1),
+        created_at(group("below", **under("b")), 0),
         composite("root"),
         pod("p", group="b"),
     )
@@ -303,36 +303,36 @@ def test_children_by_age_name_and_kind() -> None:
     assert tree.levels == 3
 
 
-def test_a_tree_is_cut_below_what_is_too_deep() -> None:
-    story = MemoryLog(*line(60), group("near", 1, **under("l1")), pod("p", group="near"))
+def test_tree_of_truncates_hierarchy_one_level_past_maximum_depth() -> None:
+    story = MemoryLog(*group_chain(60), group("near", 1, **under("l1")), pod("p", group="near"))
     (entity,) = story.state.queue.entities.values()
     assert story.state.tree_of(entity).levels == MAX_TREE_LEVELS + 1
 
 
-def hold_of(story: MemoryLog) -> list[str]:
+def gate_messages(story: MemoryLog) -> list[str]:
     return [entity.gate.text for entity in story.state.queue.entities.values() if entity.gate is not None]
 
 
 QUORUM = 'waiting for composite pod group "root" tree to meet quorum'
 
 
-def test_readiness_goes_up_and_down_again() -> None:
+def test_quorum_gate_of_tree_toggles_as_members_and_min_count_change() -> None:
     tree = [composite("root", 2), composite("mid", 1, **under("root")), group("a", 2, **under("mid"))]
     story = MemoryLog(*tree, group("b", **under("root")), pod("a-0", group="a"), pod("b-0", group="b"))
-    assert hold_of(story) == [QUORUM]
+    assert gate_messages(story) == [QUORUM]
     story.add(pod("a-1", group="a"))
-    assert QUORUM not in hold_of(story)
+    assert QUORUM not in gate_messages(story)
     story.append(ev.PodDeleted(key="default/b-0", uid="uid-of-b-0", group="default/b", node=None))
-    assert hold_of(story) == [QUORUM]
+    assert gate_messages(story) == [QUORUM]
     story.add({**pod("b-1", group="b"), "status": {"phase": "Failed"}})
-    assert hold_of(story) == [QUORUM]  # what has ended counts for nothing
+    assert gate_messages(story) == [QUORUM]  # what has ended counts for nothing
     story.add(node("n"), pod("b-2", group="b", node="n"))
-    assert QUORUM not in hold_of(story)
+    assert QUORUM not in gate_messages(story)
     story.append(event_for_manifest(group("a", 3, **under("mid")), "Updated"))
-    assert hold_of(story) == [QUORUM]
+    assert gate_messages(story) == [QUORUM]
 
 
-def test_one_gated_member_holds_the_whole_tree() -> None:
+def test_scheduling_gate_on_one_member_gates_the_whole_tree() -> None:
     story = MemoryLog(
         composite("root"),
         group("a", **under("root")),
@@ -340,10 +340,10 @@ def test_one_gated_member_holds_the_whole_tree() -> None:
         pod("a-0", group="a"),
         pod("b-0", group="b", gates=["x/y"]),
     )
-    assert hold_of(story) == ["waiting for scheduling gates: [x/y]"]
+    assert gate_messages(story) == ["waiting for scheduling gates: [x/y]"]
 
 
-def test_a_parent_that_goes_and_comes_again() -> None:
+def test_deleting_and_recreating_parent_moves_subtree_to_new_queue_entry() -> None:
     story = MemoryLog(composite("root"), composite("mid", **under("root")))
     story.add(
         group("a", **under("mid")), group("b", **under("root")), pod("a-0", group="a"), pod("b-0", group="b")
@@ -365,7 +365,7 @@ def test_a_parent_that_goes_and_comes_again() -> None:
     assert (entity.uid, entity.timestamp) == ("uid-of-elsewhere", story.now)
 
 
-def test_a_root_that_came_as_missing_is_a_new_entity_of_its_priority() -> None:
+def test_late_created_root_requeues_tree_with_its_priority_and_timestamp() -> None:
     story = (
         MemoryLog(group("a", **under("root")), pod("a-0", group="a"))
         .wait(7)
@@ -395,7 +395,7 @@ def calls_of(work: Callable[[], object]) -> int:
     return count
 
 
-def test_a_pod_costs_the_depth_of_its_tree_and_not_its_width() -> None:
+def test_cost_of_adding_pod_does_not_grow_with_width_of_its_tree() -> None:
     def cost(width: int) -> int:
         story = MemoryLog(composite("root", width), composite("mid", width, **under("root")))
         for number in range(width):

@@ -1,4 +1,4 @@
-"""What keeps an entity out of the active lane, and the words. Source: kube-scheduler 1.37, PreEnqueue."""
+"""The gates that bar an entity from the active lane. Source: kube-scheduler 1.37, PreEnqueue."""
 
 import pytest
 
@@ -87,7 +87,9 @@ TOPOLOGY = {"topology": [{"key": "rack"}]}
         ),
     ],
 )
-def test_what_gates_a_group(objects: list[dict], gate: QueueGate | None) -> None:
+def test_group_is_gated_by_scheduling_gates_missing_pod_group_or_min_count(
+    objects: list[dict], gate: QueueGate | None
+) -> None:
     state = MemoryLog(node("n"), *objects).state
     (entity,) = state.queue.entities.values()
     assert entity.gate == gate
@@ -108,13 +110,15 @@ def test_what_gates_a_group(objects: list[dict], gate: QueueGate | None) -> None
         ),
     ],
 )
-def test_what_gates_a_pod(made: dict, gate: QueueGate | None) -> None:
+def test_single_pod_is_gated_by_scheduling_gates_not_affinity_or_spread(
+    made: dict, gate: QueueGate | None
+) -> None:
     state = MemoryLog(node("n"), made).state
     assert state.queue.entities["Pod/default/p"].gate == gate
     assert (decide(state, 0) is None) is (gate is not None)
 
 
-def test_whoever_is_being_deleted_is_not_tried() -> None:
+def test_terminating_pod_or_group_of_only_terminating_pods_is_gated() -> None:
     story = MemoryLog(node("n"), pod("p"), group("g", 1), pod("g-0", group="g"))
     for name, of in (("p", None), ("g-0", "default/g")):
         story.append(ev.PodUpdated(key=f"default/{name}", group=of, deletion=ev.Deletion(at=0, grace=0)))
@@ -125,7 +129,7 @@ def test_whoever_is_being_deleted_is_not_tried() -> None:
     }
 
 
-def test_a_member_that_is_being_deleted_counts_for_the_gate_and_is_skipped_by_the_cycle() -> None:
+def test_terminating_member_counts_for_quorum_gate_but_attempt_skips_it() -> None:
     story = MemoryLog(node("n"), group("g", 2), *members(2))
     story.append(ev.PodUpdated(key="default/g-0", group="default/g", deletion=ev.Deletion(at=0, grace=0)))
     assert story.state.queue.entities["PodGroup/default/g"].gate is None
@@ -160,7 +164,9 @@ def test_a_member_that_is_being_deleted_counts_for_the_gate_and_is_skipped_by_th
         ),
     ],
 )
-def test_what_lets_go_of_a_group(before: list[dict], change: ev.Payload) -> None:
+def test_gated_group_is_attempted_once_cause_of_its_gate_is_removed(
+    before: list[dict], change: ev.Payload
+) -> None:
     story = MemoryLog(node("n"), *before)
     assert decide(story.state, 0) is None
     story.append(change)
@@ -196,7 +202,9 @@ def test_what_lets_go_of_a_group(before: list[dict], change: ev.Payload) -> None
         ),
     ],
 )
-def test_what_gates_a_group_again(objects: list[dict], change: ev.Payload, gate: QueueGate) -> None:
+def test_active_group_is_gated_again_by_lost_quorum_gate_or_deletion(
+    objects: list[dict], change: ev.Payload, gate: QueueGate
+) -> None:
     story = MemoryLog(node("n"), *objects)
     assert decide(story.state, 0) is not None
     story.append(change)

@@ -33,7 +33,7 @@ def test_every_scheduler_places_by_its_own_profile() -> None:
     assert nodes_of(story) == {"spread-0": "n1", "spread-1": "n2", "packed-0": "n1", "packed-1": "n1"}
 
 
-def test_a_new_configuration_holds_for_what_is_decided_after_it() -> None:
+def test_new_scheduler_configuration_applies_only_to_later_decisions() -> None:
     story = MemoryLog(node("n1"), node("n2"), *gang("a", 2)).decide()
     story.append(ev.SchedulerConfigured(profiles=(PACKED,)))
     story.add(*gang("b", 2)).decide()
@@ -52,8 +52,7 @@ def test_a_refused_gang_is_tried_again_when_a_filter_is_switched_off() -> None:
     assert set(nodes_of(story).values()) == {"n1"}
 
 
-def test_preemption_and_its_rerun_go_by_the_profile() -> None:
-    """Without NodePorts nobody is in the way of the port, so that nobody is evicted for it."""
+def test_no_preemption_for_host_port_if_profile_disables_node_ports() -> None:
     port = [{"containerPort": 80, "hostPort": 80}]
     story = MemoryLog(node("n1"), pod("low", ports=port, node="n1"))
     story.append(configured(careless=Profile(disabled_filters=("NodePorts",))))
@@ -62,7 +61,7 @@ def test_preemption_and_its_rerun_go_by_the_profile() -> None:
     assert not any(isinstance(event.payload, ev.PodEvicted) for event in story.events)
 
 
-def test_a_snapshot_keeps_the_profiles() -> None:
+def test_scheduler_profiles_survive_snapshot_round_trip() -> None:
     story = MemoryLog(node("n1")).append(configured(packed=PACKED, anywhere=ANYWHERE))
     again = decode_state(encode_state(story.state))
     assert again.config == story.state.config
@@ -73,7 +72,7 @@ def test_a_snapshot_keeps_the_profiles() -> None:
     ("plugin", "proof"),
     [pytest.param(None, "infeasible", id="on"), pytest.param("NodeResourcesFit", "notFound", id="off")],
 )
-def test_no_sum_of_resources_proves_anything_where_they_are_not_filtered_by(
+def test_why_cites_total_capacity_only_if_node_resources_fit_is_enabled(
     plugin: str | None, proof: str
 ) -> None:
     """On a node that nobody may use, a Pod that asks for more than there is."""

@@ -13,9 +13,9 @@ from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.backoff import backoff_end_time, backoff_us
 from ganger.domain.state.queue import ChangeKind, Entity, Lane, LastOutcome, Queue
 from ganger.domain.state.snapshots.codec import copy_state
-from support.objects.books import MemoryCluster, missed_retries
 from support.objects.build import MemoryLog, event_for_manifest, group, key_of, node, pod
-from support.objects.strategies import books
+from support.objects.memory_clusters import MemoryCluster, missed_retries
+from support.objects.strategies import default_clusters
 
 GANG = "PodGroup/default/g"
 POD = "Pod/default/p"
@@ -39,14 +39,14 @@ def deleted(manifest: dict, **fields: str) -> ev.Payload:
         pytest.param(100, [1, 2, 4, 8, 16, 32, 64, 100, 100], id="a hundred Pods"),
     ],
 )
-def test_backoff_doubles_up_to_ten_seconds_times_the_root_of_the_pods(pods: int, seconds: list[int]) -> None:
+def test_backoff_doubles_up_to_ten_seconds_times_sqrt_of_pod_count(pods: int, seconds: list[int]) -> None:
     found = [
         backoff_us(count, pods, initial=SECOND, longest=10 * SECOND) for count in range(1, len(seconds) + 1)
     ]
     assert found == [second * SECOND for second in seconds]
 
 
-def test_the_longest_backoff_is_a_whole_root_in_microseconds() -> None:
+def test_max_backoff_times_sqrt_of_pods_is_floored_to_microseconds() -> None:
     assert backoff_us(50, 2, initial=SECOND, longest=10 * SECOND) == 14_142_135
 
 
@@ -74,7 +74,7 @@ def test_backoff_is_over_on_the_next_whole_second(timestamp: int, backoff: int, 
     assert backoff_end_time(timestamp, backoff) == due
 
 
-def dues(story: MemoryLog, name: str, rounds: int) -> list[int]:
+def backoff_seconds(story: MemoryLog, name: str, rounds: int) -> list[int]:
     """How long `name` waits after each of its refusals, in seconds, if something always wakes it."""
     found = []
     for number in range(rounds):
@@ -89,7 +89,7 @@ def dues(story: MemoryLog, name: str, rounds: int) -> list[int]:
 def test_a_gang_backs_off_longer_each_time() -> None:
     members = [pod(f"g-{number}", cpu="1", group="g") for number in range(4)]
     story = MemoryLog(node("small", cpu="1"), group("g", 4), *members)
-    assert dues(story, GANG, 7) == [2, 3, 5, 9, 17, 21, 21]
+    assert backoff_seconds(story, GANG, 7) == [2, 3, 5, 9, 17, 21, 21]
 
 
 def test_members_that_are_being_deleted_do_not_lengthen_the_backoff() -> None:
@@ -99,10 +99,10 @@ def test_members_that_are_being_deleted_do_not_lengthen_the_backoff() -> None:
     for number in range(4, 9):
         dying = ev.Deletion(at=story.now, grace=30)
         story.append(ev.PodUpdated(key=f"default/g-{number}", group="default/g", deletion=dying))
-    assert dues(story, GANG, 7) == [2, 3, 5, 9, 17, 21, 21]
+    assert backoff_seconds(story, GANG, 7) == [2, 3, 5, 9, 17, 21, 21]
 
 
-def test_a_success_ends_the_backoff_and_the_counting() -> None:
+def test_successful_attempt_resets_backoff_and_failure_counters() -> None:
     story = MemoryLog(
         node("small", cpu="1"), group("g", 2), *[pod(f"g-{n}", cpu="1", group="g") for n in range(3)]
     )
@@ -117,12 +117,12 @@ def test_a_success_ends_the_backoff_and_the_counting() -> None:
     assert story.state.queue.lane_of(left, story.now) is Lane.ACTIVE
 
 
-def test_an_error_counts_for_itself() -> None:
+def test_error_backoff_is_counted_separately_from_unschedulable_attempts() -> None:
     """Refused twice and then in error: backs off for the first time."""
     story = MemoryLog(
         node("small", cpu="1"), group("g", 2), *[pod(f"g-{n}", cpu="1", group="g") for n in range(2)]
     )
-    dues(story, GANG, 2)
+    backoff_seconds(story, GANG, 2)
     story.append(event_for_manifest(pod("g-bad", cpu="1", group="g", priority=7))).decide()
     entity = story.state.queue.entities[GANG]
     assert (entity.unschedulable, entity.errors, entity.verdict) == (2, 1, LastOutcome.ERROR)
@@ -134,7 +134,7 @@ def test_the_configuration_sets_initial_and_longest_backoff() -> None:
         node("small", cpu="1"), group("g", 2), *[pod(f"g-{n}", cpu="1", group="g") for n in range(2)]
     )
     story.append(ev.SchedulerConfigured(initial_backoff_us=3 * SECOND, max_backoff_us=5 * SECOND))
-    assert dues(story, GANG, 3) == [4, 7, 8]  # 3, 6, 5 × √2
+    assert backoff_seconds(story, GANG, 3) == [4, 7, 8]  # 3, 6, 5 × √2
 
 
 # Order
@@ -157,12 +157,12 @@ def entity(name: str, **fields: int | str) -> Entity:
         pytest.param({"uid": "1"}, {"uid": "2"}, id="uid"),
     ],
 )
-def test_order_of_the_active_lane(first: dict, second: dict) -> None:
+def test_active_queue_orders_by_priority_timestamp_arrival_name_and_uid(first: dict, second: dict) -> None:
     one, other = ({"name": "Pod/a/a", **fields} for fields in (first, second))
     assert entity(**one).sort_key() < entity(**other).sort_key()
 
 
-def test_a_group_waits_since_its_object_came_and_not_its_pods() -> None:
+def test_group_is_ordered_by_pod_group_creation_not_by_its_older_pods() -> None:
     """The Pods of `late` are older than `g`, but they became an entity after it."""
     story = MemoryLog(node("n", cpu="8"), pod("late-0", group="late"))
     story.wait(1).add(group("g", 1), pod("g-0", group="g")).wait(1).add(group("late", 1))
@@ -171,7 +171,7 @@ def test_a_group_waits_since_its_object_came_and_not_its_pods() -> None:
     assert decision.attempt.entity == GANG
 
 
-def test_a_group_made_again_is_a_new_entity() -> None:
+def test_recreated_pod_group_gets_fresh_queue_entry_without_attempts() -> None:
     story = MemoryLog(node("n", cpu="1"), group("g", 1), pod("g-0", cpu="2", group="g")).decide()
     assert story.state.queue.entities[GANG].attempts == 1
     story.append(deleted(group("g")))
@@ -184,14 +184,14 @@ def test_a_group_made_again_is_a_new_entity() -> None:
     assert story.state.queue.lane_of(found, story.now) is Lane.ACTIVE
 
 
-def test_further_members_do_not_change_since_when_a_group_waits() -> None:
+def test_new_members_do_not_change_queue_timestamp_of_group() -> None:
     story = MemoryLog(group("g", 3), pod("g-0", group="g"))
     since = story.state.queue.entities[GANG].timestamp
     story.wait(5).add(pod("g-1", group="g"), pod("g-2", group="g"))
     assert story.state.queue.entities[GANG].timestamp == since
 
 
-def test_a_refusal_renews_the_timestamp_and_what_wakes_it_does_not() -> None:
+def test_failed_attempt_renews_queue_timestamp_but_new_node_does_not() -> None:
     story = MemoryLog(node("n", cpu="1"), pod("p", cpu="2")).wait(3).decide()
     assert story.state.queue.entities[POD].timestamp == story.now
     refused = story.now
@@ -199,7 +199,7 @@ def test_a_refusal_renews_the_timestamp_and_what_wakes_it_does_not() -> None:
     assert story.state.queue.entities[POD].timestamp == refused
 
 
-def test_members_left_over_from_a_success_keep_their_place() -> None:
+def test_partly_bound_group_retains_queue_timestamp_for_other_members() -> None:
     story = MemoryLog(
         node("n", cpu="2"), group("g", 1), *[pod(f"g-{n}", cpu="1", group="g") for n in range(3)]
     )
@@ -218,7 +218,7 @@ def lane(story: MemoryLog, name: str, seconds: int = 0) -> Lane:
     return story.state.queue.lane_of(story.state.queue.entities[name], story.now + seconds * SECOND)
 
 
-def test_a_refused_group_serves_its_backoff_then_rests() -> None:
+def test_failed_group_moves_from_backoff_to_unschedulable_queue() -> None:
     story = MemoryLog(node("n", cpu="1"), group("g", 1), pod("g-0", cpu="2", group="g"))
     assert lane(story, GANG) is Lane.ACTIVE
     story.decide()
@@ -236,7 +236,7 @@ def test_a_refused_group_serves_its_backoff_then_rests() -> None:
     ]
 
 
-def test_a_refused_pod_rests_until_it_is_woken_then_serves_what_is_left() -> None:
+def test_failed_pod_stays_unschedulable_until_event_then_finishes_backoff() -> None:
     story = MemoryLog(node("n", cpu="1"), pod("p", cpu="2")).decide()
     assert lane(story, POD) is Lane.UNSCHEDULABLE
     story.add(node("m", cpu="2"))
@@ -244,7 +244,7 @@ def test_a_refused_pod_rests_until_it_is_woken_then_serves_what_is_left() -> Non
     assert lane(story, POD, 2) is Lane.ACTIVE
 
 
-def test_a_woken_pod_leaves_backoff_early_when_nobody_is_active() -> None:
+def test_requeued_pod_leaves_backoff_early_if_active_queue_is_empty() -> None:
     story = MemoryLog(node("n", cpu="1"), pod("p", cpu="2")).decide()
     story.add(node("m", cpu="4"))
     assert story.state.queue.next_due_time() == 0
@@ -253,7 +253,7 @@ def test_a_woken_pod_leaves_backoff_early_when_nobody_is_active() -> None:
     assert decision.attempt.entity == POD
 
 
-def test_nobody_leaves_backoff_early_while_somebody_is_active() -> None:
+def test_active_pod_is_attempted_before_pod_in_backoff() -> None:
     story = MemoryLog(node("n", cpu="1"), pod("p", cpu="2")).decide()
     story.add(node("m", cpu="4"), pod("other", cpu="8"))
     decision = decide(story.state, story.now)
@@ -283,7 +283,7 @@ def test_a_group_never_leaves_backoff_early() -> None:
     assert decide(story.state, story.now + 2 * SECOND) is not None
 
 
-def test_an_error_never_leaves_backoff_early() -> None:
+def test_pod_with_binding_error_never_leaves_backoff_early() -> None:
     story = MemoryLog(node("n", cpu="1"), pod("p", cpu="1")).decide()
     story.append(ev.BindingFailed(pod="default/p", uid="uid-of-p", node="n", message="no"))
     assert story.state.queue.entities[POD].verdict is LastOutcome.ERROR
@@ -291,7 +291,7 @@ def test_an_error_never_leaves_backoff_early() -> None:
     assert decide(story.state, story.now + 2 * SECOND) is not None
 
 
-def test_by_the_clock_a_refused_group_is_tried_again_for_ever() -> None:
+def test_retry_by_clock_retries_failed_group_after_every_backoff() -> None:
     story = MemoryLog(node("n", cpu="1"), group("g", 1), pod("g-0", cpu="2", group="g"))
     story.append(ev.SchedulerConfigured(retry="byClock")).decide()
     waits = []
@@ -306,14 +306,14 @@ def test_by_the_clock_a_refused_group_is_tried_again_for_ever() -> None:
     assert len({attempt.same_as for attempt in attempts[1:]}) == 1
 
 
-def test_by_the_clock_a_refused_pod_still_waits_for_an_event() -> None:
+def test_retry_by_clock_does_not_retry_single_pod_without_an_event() -> None:
     story = MemoryLog(node("n", cpu="1"), pod("p", cpu="2"))
     story.append(ev.SchedulerConfigured(retry="byClock")).decide()
     assert story.state.queue.next_due_time() is None
     assert lane(story, POD, 3600) is Lane.UNSCHEDULABLE
 
 
-def test_by_change_a_refused_group_is_at_rest() -> None:
+def test_failed_group_has_no_retry_timer_unless_retry_is_by_clock() -> None:
     story = MemoryLog(node("n", cpu="1"), group("g", 1), pod("g-0", cpu="2", group="g")).decide()
     assert story.state.queue.next_due_time() is None
     story.append(ev.SchedulerConfigured(retry="byClock"))
@@ -383,8 +383,10 @@ def busy_begins_to_end() -> ev.Payload:
         pytest.param(ev.SchedulerConfigured, REFUSED, id="configuration"),
     ],
 )
-def test_what_wakes_whom(waiter: str, change: Callable[[], ev.Payload], wakes: frozenset[str]) -> None:
-    """A member that goes may leave nobody behind who could be woken; then the entity is gone or held."""
+def test_each_event_requeues_only_the_pods_and_gangs_it_could_help(
+    waiter: str, change: Callable[[], ev.Payload], wakes: frozenset[str]
+) -> None:
+    """After a member is deleted, the entity may be gone or gated. That counts as woken."""
     name, objects = WAITERS[waiter]
     story = MemoryLog(*ROOMLESS, pod("waits", gates=["example.com/wait"]), *objects).decide()
     entity = story.state.queue.entities[name]
@@ -395,24 +397,24 @@ def test_what_wakes_whom(waiter: str, change: Callable[[], ev.Payload], wakes: f
     assert awake is (waiter in wakes)
 
 
-@given(books(min_size=12))
-def test_nobody_sleeps_who_could_start(book: MemoryCluster) -> None:
+@given(default_clusters(min_size=12))
+def test_no_schedulable_entity_misses_its_retry_in_random_cluster(book: MemoryCluster) -> None:
     assert missed_retries(book.state, book.now) == []
 
 
 # The indexes
 
 
-@given(books(min_size=8), st.lists(st.integers(-3, 90), min_size=1, max_size=12))
-def test_the_indexes_find_whom_a_search_finds(book: MemoryCluster, seconds: list[int]) -> None:
+@given(default_clusters(min_size=8), st.lists(st.integers(-3, 90), min_size=1, max_size=12))
+def test_indexed_first_due_matches_linear_search_at_any_time(book: MemoryCluster, seconds: list[int]) -> None:
     queue = book.state.queue
     for second in seconds:  # in any order: a replay may look back
         now = book.now + second * SECOND
         assert queue.first_due(now) is queue._first_due_by_search(now)
 
 
-@given(books(min_size=8))
-def test_the_next_due_moment_is_the_first_at_which_somebody_is_due(book: MemoryCluster) -> None:
+@given(default_clusters(min_size=8))
+def test_next_due_is_earliest_time_at_which_an_entity_can_be_attempted(book: MemoryCluster) -> None:
     queue = copy_state(book.state).queue
     due = queue.next_due_time()
     if due is None:
@@ -424,8 +426,8 @@ def test_the_next_due_moment_is_the_first_at_which_somebody_is_due(book: MemoryC
         assert queue._first_due_by_search(book.now) is not None
 
 
-@given(books(min_size=8), st.integers(0, 100))
-def test_in_order_is_the_order_in_which_they_are_tried(book: MemoryCluster, seconds: int) -> None:
+@given(default_clusters(min_size=8), st.integers(0, 100))
+def test_in_order_lists_all_entities_by_lane_in_scheduling_order(book: MemoryCluster, seconds: int) -> None:
     now = book.now + seconds * SECOND
     listed = list(book.state.queue.entities_by_lane(now))
     assert {found.name for _, found in listed} == book.state.queue.entities.keys()
@@ -439,7 +441,7 @@ def test_in_order_is_the_order_in_which_they_are_tried(book: MemoryCluster, seco
         assert book.state.queue.first_due(now) is listed[0][1]
 
 
-def test_a_stir_wakes_those_that_sleep_on_it_or_on_something_more_frequent() -> None:
+def test_change_wakes_entities_subscribed_to_its_kind_or_a_broader_one() -> None:
     queue = Queue()
     for name, kind in (
         ("Pod/a/own", ChangeKind.OWN),
@@ -453,7 +455,7 @@ def test_a_stir_wakes_those_that_sleep_on_it_or_on_something_more_frequent() -> 
     assert [queue.is_woken(found) for found in queue.entities.values()] == [False, True, True]
 
 
-def test_entries_that_are_overtaken_do_not_pile_up() -> None:
+def test_stale_heap_entries_do_not_accumulate_on_repeated_put() -> None:
     queue = Queue()
     others = [entity(f"Pod/a/{number}", priority=number) for number in range(3)]
     for one in others:

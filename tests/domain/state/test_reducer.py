@@ -46,7 +46,7 @@ def test_every_type_of_event_has_a_reducer() -> None:
     assert REDUCERS.keys() == set(ev.PAYLOADS.values())
 
 
-def test_an_unknown_type_of_event_is_told_with_its_position() -> None:
+def test_unknown_event_type_raises_corrupt_log_with_its_position() -> None:
     class GearChanged(ev.Fact, frozen=True):
         """No fact of this log."""
 
@@ -149,7 +149,7 @@ def other_uid(manifest: dict) -> dict:
         ),
     ],
 )
-def test_what_cannot_have_happened_is_refused_with_its_position(
+def test_event_inconsistent_with_state_raises_corrupt_log_with_position(
     payload: Callable[[], ev.Payload], text: str
 ) -> None:
     story = MemoryLog(node("n"), pod("a"), pod("runs", node="n"), group("g", 1), NAMESPACE)
@@ -165,7 +165,7 @@ NAMESPACE = {"kind": "Namespace", "metadata": {"name": "prod"}}
 
 
 @pytest.mark.parametrize("position", [1, 2, 4], ids=["again", "the same", "a gap"])
-def test_positions_follow_each_other(position: int) -> None:
+def test_non_consecutive_event_position_raises_corrupt_log(position: int) -> None:
     story = MemoryLog(node("a"), node("b"))
     with pytest.raises(CorruptLog, match=f"position {position}: follows position 2"):
         fold(story.state, [Event(position, VIRTUAL_START_US, event_for_manifest(node("c")))])
@@ -191,7 +191,7 @@ def test_a_new_pod_has_a_condition_only_if_it_is_gated_or_bound() -> None:
     assert condition(story, "runs") == StatusCondition("True", "", "", VIRTUAL_START_US)
 
 
-def test_a_refusal_names_what_became_of_each_member() -> None:
+def test_failed_gang_attempt_sets_fitted_failed_or_untried_pod_conditions() -> None:
     """Two fit, one does not, and one is not tried any more; preemption's answer is for the group."""
     tail = ", pod group preemption: No preemption victims found for incoming preemptor"
     story = MemoryLog(
@@ -217,7 +217,7 @@ def test_a_refusal_names_what_became_of_each_member() -> None:
     )
 
 
-def test_since_when_it_is_false_stays_while_it_is_false() -> None:
+def test_condition_transition_time_is_unchanged_while_status_stays_false() -> None:
     story = MemoryLog(node("n", cpu="1"), pod("a", cpu="2")).decide()
     story.wait(5).add(node("m", cpu="2"), pod("full", cpu="1", node="m")).decide()
     told = condition(story, "a")
@@ -236,7 +236,7 @@ def test_once_true_the_condition_of_a_group_stays_true() -> None:
     assert group_condition(story) == scheduled
 
 
-def test_an_error_is_told_to_every_member_and_the_group() -> None:
+def test_scheduler_error_condition_is_set_on_group_and_every_member() -> None:
     story = MemoryLog(
         node("n"), group("g", 1), pod("g-0", group="g"), pod("g-1", group="g", priority=5)
     ).decide()
@@ -246,7 +246,7 @@ def test_an_error_is_told_to_every_member_and_the_group() -> None:
     assert (condition(story, "g-0"), condition(story, "g-1"), group_condition(story)) == (error, error, error)
 
 
-def test_the_same_findings_again_touch_nothing_a_user_sees() -> None:
+def test_repeated_attempt_with_same_result_does_not_bump_pod_revision() -> None:
     story = MemoryLog(node("n", cpu="1"), pod("a", cpu="2")).decide()
     revision = story.state.pods["default/a"].revision
     story.wait(5).append(ev.SchedulerConfigured()).decide()
@@ -256,7 +256,7 @@ def test_the_same_findings_again_touch_nothing_a_user_sees() -> None:
     assert story.state.pods["default/a"].revision == revision
 
 
-def test_who_came_while_all_others_were_placed_waits_as_if_it_had_come_after() -> None:
+def test_member_added_during_fully_successful_attempt_is_queued_afresh() -> None:
     story = MemoryLog(
         node("n", cpu="8"), group("g", 2), *[pod(f"g-{n}", cpu="1", group="g") for n in range(2)]
     )
@@ -272,7 +272,7 @@ def test_who_came_while_all_others_were_placed_waits_as_if_it_had_come_after() -
     assert story.state.pods["default/g-late"].node == "n"
 
 
-def test_who_came_while_some_were_placed_joins_those_that_are_left() -> None:
+def test_member_added_during_partial_success_joins_existing_queue_entry() -> None:
     story = MemoryLog(
         node("n", cpu="1"), group("g", 1), *[pod(f"g-{n}", cpu="1", group="g") for n in range(2)]
     )
@@ -286,7 +286,7 @@ def test_who_came_while_some_were_placed_joins_those_that_are_left() -> None:
 # Bindings that fail
 
 
-def test_a_member_whose_binding_failed_waits_again_by_itself() -> None:
+def test_failed_binding_requeues_only_that_member_with_error_backoff() -> None:
     story = MemoryLog(
         node("n", cpu="8"), group("g", 2), *[pod(f"g-{n}", cpu="1", group="g") for n in range(2)]
     ).decide()
@@ -305,7 +305,7 @@ def test_a_member_whose_binding_failed_waits_again_by_itself() -> None:
     assert not story.state.queue.entities
 
 
-def test_a_binding_that_failed_gives_the_room_back() -> None:
+def test_failed_binding_frees_node_capacity_for_another_pod() -> None:
     story = MemoryLog(node("n", cpu="1"), pod("a", cpu="1"), pod("b", cpu="1")).decide()
     placed = next(name for name in "ab" if story.state.pods[f"default/{name}"].node)
     story.append(
@@ -320,7 +320,7 @@ def test_a_binding_that_failed_gives_the_room_back() -> None:
 # Pods and nodes
 
 
-def test_a_pod_counts_on_its_node_while_the_node_is_away() -> None:
+def test_bound_pod_still_uses_capacity_after_its_node_is_recreated() -> None:
     story = MemoryLog(node("n", cpu="2"), pod("runs", cpu="2", node="n"))
     story.append(ev.NodeDeleted(key="n", uid="uid-of-n")).add(node("n", cpu="2"), pod("a", cpu="1")).decide()
     assert story.state.pods["default/a"].node is None
@@ -328,7 +328,7 @@ def test_a_pod_counts_on_its_node_while_the_node_is_away() -> None:
 
 
 @pytest.mark.parametrize("phase", ["Succeeded", "Failed"])
-def test_a_pod_that_ended_uses_nothing_and_counts_for_nothing(phase: str) -> None:
+def test_terminal_pod_frees_its_capacity_and_is_no_longer_group_member(phase: str) -> None:
     story = MemoryLog(
         node("n", cpu="1"), group("g", 1), pod("g-0", cpu="1", group="g", node="n"), pod("a", cpu="1")
     )
@@ -338,7 +338,7 @@ def test_a_pod_that_ended_uses_nothing_and_counts_for_nothing(phase: str) -> Non
     assert "default/g" not in story.state.members
 
 
-def test_a_pod_that_runs_on_wakes_nobody_and_decides_nothing_anew() -> None:
+def test_running_status_update_sets_start_time_and_requeues_nothing() -> None:
     story = MemoryLog(node("n", cpu="1"), pod("runs", cpu="1", node="n"), pod("a", cpu="1")).decide()
     last_changes = list(story.state.queue.last_changes)
     story.append(status("runs", '{"phase":"Running","startTime":"2026-01-01T00:00:07Z"}', node="n"))
@@ -346,7 +346,7 @@ def test_a_pod_that_runs_on_wakes_nobody_and_decides_nothing_anew() -> None:
     assert story.state.pods["default/runs"].started_us == VIRTUAL_START_US + 7 * SECOND
 
 
-def test_gates_are_gone_with_the_update_that_removes_them() -> None:
+def test_update_that_removes_scheduling_gates_lets_gang_be_scheduled() -> None:
     story = MemoryLog(
         node("n"), group("g", 2), pod("g-0", group="g"), pod("g-1", group="g", gates=["x/y"])
     ).decide()
@@ -357,7 +357,7 @@ def test_gates_are_gone_with_the_update_that_removes_them() -> None:
     assert {each.node for each in story.state.pods.values()} == {"n"}
 
 
-def test_a_lowered_minimum_is_felt_at_once_and_a_raised_one_too() -> None:
+def test_lowering_min_count_starts_gang_and_raising_it_gates_gang() -> None:
     story = MemoryLog(
         node("n", cpu="2"), group("g", 3), *[pod(f"g-{n}", cpu="1", group="g") for n in range(3)]
     ).decide()
@@ -367,7 +367,7 @@ def test_a_lowered_minimum_is_felt_at_once_and_a_raised_one_too() -> None:
     assert story.state.queue.entities[GANG].gate is not None
 
 
-def test_nominations_come_and_go() -> None:
+def test_pod_nominated_event_sets_and_clears_nominated_node() -> None:
     story = MemoryLog(node("n"), pod("a", gates=["x/y"]))
     story.append(ev.PodNominated(pod="default/a", uid="uid-of-a", node="n"))
     assert story.state.pods["default/a"].nominated == "n"
@@ -375,7 +375,7 @@ def test_nominations_come_and_go() -> None:
     assert story.state.pods["default/a"].nominated is None
 
 
-def test_an_evicted_pod_is_being_deleted() -> None:
+def test_pod_evicted_event_marks_pod_terminating_with_grace_period() -> None:
     story = MemoryLog(node("n"), pod("a", node="n"))
     story.append(
         ev.PodEvicted(
@@ -394,7 +394,7 @@ def test_an_evicted_pod_is_being_deleted() -> None:
 # Configuration
 
 
-def test_pods_of_a_scheduler_are_ours_as_long_as_the_configuration_says_so() -> None:
+def test_pods_are_queued_only_while_their_scheduler_name_is_configured() -> None:
     story = MemoryLog(
         node("n"), group("g", 1), pod("a", schedulerName="mine"), pod("g-0", group="g", schedulerName="mine")
     )
@@ -410,7 +410,7 @@ def test_pods_of_a_scheduler_are_ours_as_long_as_the_configuration_says_so() -> 
 # Other objects
 
 
-def test_kinds_that_are_only_kept() -> None:
+def test_state_stores_namespaces_and_tracks_priority_class_changes() -> None:
     priority_class = {
         "kind": "PriorityClass",
         "metadata": {"name": "high"},

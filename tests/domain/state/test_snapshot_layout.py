@@ -44,7 +44,7 @@ def _digest(struct: type) -> str:
     return hashlib.sha256(json.dumps(_layout(inspect.type_info(struct))).encode()).hexdigest()[:16]
 
 
-def test_the_structs_of_a_snapshot_are_those_of_its_format() -> None:
+def test_snapshot_struct_layout_matches_digest_pinned_for_its_format() -> None:
     digest = _digest(_EncodedState)
     assert digest == LAYOUT_DIGEST, (
         f"A struct in the snapshots has changed. In codec.py, raise FORMAT to {FORMAT + 1}, and set "
@@ -68,7 +68,9 @@ def _nested(name: str, *fields: tuple[str, Any]) -> type:
         pytest.param([("a", int), ("b", enum.IntEnum("B", "X"))], False, id="an enum"),
     ],
 )
-def test_the_digest_follows_the_fields_of_a_nested_struct(fields: list[Any], is_same: bool) -> None:
+def test_layout_digest_changes_with_nested_fields_but_not_class_names(
+    fields: list[Any], is_same: bool
+) -> None:
     assert (
         _digest(_nested("Before", ("a", int), ("b", int))) == _digest(_nested("After", *fields))
     ) is is_same

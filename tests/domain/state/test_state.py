@@ -1,4 +1,4 @@
-"""State: one log, one State, however it was come by; and what it counts."""
+"""One log gives one State, however it is read or restored, and the State's counters are right."""
 
 from collections import Counter
 from random import Random
@@ -19,20 +19,22 @@ from ganger.domain.state.reducer import apply, fold
 from ganger.domain.state.snapshots.codec import FORMAT, copy_state, decode_state, encode_state
 from ganger.domain.state.snapshots.columns import PodColumns
 from ganger.domain.state.state import State
-from support.objects.books import MemoryCluster
 from support.objects.build import MemoryLog, event_for_manifest, group, node, pod
-from support.objects.strategies import books, logs
+from support.objects.memory_clusters import MemoryCluster
+from support.objects.strategies import default_clusters, logs
 
 
 @given(logs(min_size=8), st.data())
-def test_a_snapshot_changes_nothing(log: list[Event], data: st.DataObject) -> None:
+def test_resuming_from_snapshot_gives_same_state_as_folding_whole_log(
+    log: list[Event], data: st.DataObject
+) -> None:
     cut = data.draw(st.integers(0, len(log)))
     restored = decode_state(encode_state(fold(State(), log[:cut])))
     assert encode_state(fold(restored, log[cut:])) == encode_state(fold(State(), log))
 
 
 @given(logs(min_size=8), st.data())
-def test_it_does_not_matter_in_which_pieces_a_log_is_read(log: list[Event], data: st.DataObject) -> None:
+def test_folding_log_in_arbitrary_batches_gives_same_state(log: list[Event], data: st.DataObject) -> None:
     state = State()
     rest = log
     while rest:
@@ -43,7 +45,7 @@ def test_it_does_not_matter_in_which_pieces_a_log_is_read(log: list[Event], data
 
 
 @given(logs(min_size=5, max_size=15))
-def test_apply_is_fold_that_leaves_the_old_state_alone(log: list[Event]) -> None:
+def test_apply_matches_fold_without_mutating_the_input_state(log: list[Event]) -> None:
     states = [State()]
     for event in log:
         before = encode_state(states[-1])
@@ -52,15 +54,17 @@ def test_apply_is_fold_that_leaves_the_old_state_alone(log: list[Event]) -> None
     assert encode_state(states[-1]) == encode_state(fold(State(), log))
 
 
-@given(books(min_size=8), st.integers(0, 100))
-def test_a_restored_state_decides_the_same(book: MemoryCluster, seconds: int) -> None:
+@given(default_clusters(min_size=8), st.integers(0, 100))
+def test_state_restored_from_snapshot_gives_same_scheduling_decision(
+    book: MemoryCluster, seconds: int
+) -> None:
     now = book.now + seconds * SECOND
     restored = decode_state(encode_state(book.state))
     assert decide(restored, now) == decide(book.state, now)
 
 
-@given(books(min_size=8))
-def test_a_restored_state_counts_the_same(book: MemoryCluster) -> None:
+@given(default_clusters(min_size=8))
+def test_state_restored_from_snapshot_has_same_derived_indexes(book: MemoryCluster) -> None:
     """A snapshot is counted in bulk, a log Pod by Pod."""
     folded, restored = book.state, decode_state(encode_state(book.state))
     derived = ("members", "bound_priorities", "group_priorities", "evicted", "nominated", "deleting_groups")
@@ -77,17 +81,16 @@ def test_a_restored_state_counts_the_same(book: MemoryCluster) -> None:
         assert restored.forest.has_quorum(each) == folded.forest.has_quorum(each)
 
 
-@given(books(min_size=8))
-def test_deciding_changes_nothing(book: MemoryCluster) -> None:
+@given(default_clusters(min_size=8))
+def test_decide_is_deterministic_and_does_not_mutate_state(book: MemoryCluster) -> None:
     before = encode_state(book.state)
     first = decide(book.state, book.now)
     assert encode_state(book.state) == before
     assert decide(book.state, book.now) == first
 
 
-@given(books(min_size=8))
-def test_what_is_counted_is_what_is_there(book: MemoryCluster) -> None:
-    """The running counts against a count from nothing."""
+@given(default_clusters(min_size=8))
+def test_incremental_member_and_node_indexes_match_recount_of_pods(book: MemoryCluster) -> None:
     state = book.state
     by_group: dict[str, list] = {}
     for each in state.pods.values():
@@ -114,8 +117,8 @@ def test_what_is_counted_is_what_is_there(book: MemoryCluster) -> None:
     assert state.absent.keys() == {each.node for each in running} - state.node_records.keys()
 
 
-@given(books(min_size=8))
-def test_an_entity_is_there_for_what_waits_and_for_nothing_else(book: MemoryCluster) -> None:
+@given(default_clusters(min_size=8))
+def test_queue_has_entries_for_exactly_the_pending_pods_and_groups(book: MemoryCluster) -> None:
     state = book.state
     waiting = {
         state.entity_name(each) for each in state.pods.values() if state.stage_of(each) is PodStage.PENDING
@@ -126,8 +129,8 @@ def test_an_entity_is_there_for_what_waits_and_for_nothing_else(book: MemoryClus
         assert (lane is None) is (state.stage_of(each) is not PodStage.PENDING)
 
 
-@given(books(min_size=8), st.randoms(use_true_random=False))
-def test_a_copy_goes_its_own_way(book: MemoryCluster, random: Random) -> None:
+@given(default_clusters(min_size=8), st.randoms(use_true_random=False))
+def test_events_applied_to_state_copy_leave_original_unchanged(book: MemoryCluster, random: Random) -> None:
     before = encode_state(book.state)
     copy = copy_state(book.state)
     position = copy.position
@@ -144,7 +147,7 @@ def _in_format(number: int, state: State, *, fields: int | None = None) -> bytes
     return msgspec.msgpack.encode([number, *rest][:fields])
 
 
-def test_a_window_of_the_format_before_can_be_read() -> None:
+def test_snapshot_in_older_format_7_can_still_be_decoded() -> None:
     story = MemoryLog(node("n"), pod("a", node="n"), pod("b", node="gone"))
     state = decode_state(_in_format(7, story.state, fields=14))
     assert state.pods == story.state.pods
@@ -161,13 +164,12 @@ def test_a_window_of_the_format_before_can_be_read() -> None:
         pytest.param(_in_format(99, State()), f"a state of format 99, not {FORMAT}", id="another format"),
     ],
 )
-def test_bytes_that_are_no_state(body: bytes, text: str) -> None:
+def test_decode_state_raises_corrupt_log_for_bad_bytes_or_unknown_format(body: bytes, text: str) -> None:
     with pytest.raises(CorruptLog, match=text):
         decode_state(body)
 
 
-def test_equal_logs_give_equal_bytes_whatever_came_and_went() -> None:
-    """A State says how things are, not how they came to be so: dead Pods leave no trace but positions."""
+def test_snapshot_reencodes_to_same_bytes_after_out_of_order_bindings() -> None:
     story = MemoryLog(node("n"), pod("a", group="g"), pod("b"))
     bound_first = copy_state(story.state)
     for name in ("b", "a"):
@@ -190,7 +192,7 @@ def test_equal_logs_give_equal_bytes_whatever_came_and_went() -> None:
         pytest.param({**pod("a"), "status": {"phase": "Failed"}}, PodStage.ENDED, id="failed without a node"),
     ],
 )
-def test_standing(made: dict, standing: PodStage) -> None:
+def test_stage_of_classifies_pod_as_pending_foreign_bound_or_ended(made: dict, standing: PodStage) -> None:
     state = MemoryLog(made).state
     assert state.stage_of(state.pods["default/a"]) is standing
     assert (state.lane_of(state.pods["default/a"], 0) is Lane.ACTIVE) is (
@@ -214,11 +216,13 @@ def test_standing(made: dict, standing: PodStage) -> None:
         ),
     ],
 )
-def test_who_counts_as_created(members: list[dict], created: int) -> None:
+def test_created_count_excludes_ended_and_other_schedulers_pending_pods(
+    members: list[dict], created: int
+) -> None:
     assert MemoryLog(group("g", 5), *members).state.members_of("default/g").created_count == created
 
 
-def test_a_dying_member_counts_until_it_is_gone() -> None:
+def test_terminating_pod_counts_as_group_member_until_deleted() -> None:
     story = MemoryLog(group("g", 5), pod("a", group="g"), pod("b", group="g", node="n"))
     for name, on in (("a", None), ("b", "n")):
         marked = ev.PodUpdated(
@@ -231,15 +235,15 @@ def test_a_dying_member_counts_until_it_is_gone() -> None:
     assert story.state.members_of("default/g").created_count == 1
 
 
-def test_what_gone_pods_wanted_is_not_encoded() -> None:
+def test_snapshot_contains_no_labels_of_deleted_pods() -> None:
     story = MemoryLog(pod("a", labels={"only": "theirs"}), pod("b"))
     assert b"theirs" in encode_state(story.state)
     story.append(ev.PodDeleted(key="default/a", uid="uid-of-a"))
     assert b"theirs" not in encode_state(story.state)
 
 
-def test_what_pods_have_in_common_is_there_once() -> None:
-    """Held against a State that was folded, and one that was restored."""
+def test_pods_share_one_object_for_equal_node_group_spec_and_condition() -> None:
+    """Both in a State that was folded and in one that was restored."""
     names = ("a", "b", "c")
     story = MemoryLog(
         node("n"), group("g", 3), *(pod(name, group="g", labels={"app": "x"}) for name in names)
@@ -255,7 +259,7 @@ def test_what_pods_have_in_common_is_there_once() -> None:
         assert all(each.arrival is each.manifest for each in pods)
 
 
-def test_pods_of_a_snapshot_share_all_but_the_label_in_which_they_differ() -> None:
+def test_restored_pods_share_objects_for_their_shape_and_equal_labels() -> None:
     folded = MemoryLog(*(pod(name, labels={"index": name, "job": "train"}) for name in "abc")).state
     restored = decode_state(encode_state(folded))
 

@@ -36,13 +36,13 @@ def _specs(node: str) -> list[dict[str, Any]]:
     ]
 
 
-def test_a_spec_is_the_same_whatever_was_read_before() -> None:
+def test_spec_cache_returns_same_spec_as_uncached_read() -> None:
     specs = SpecCache()
     for case in product([*_specs("n1"), *_specs("n2")], "ab", "01", (None, "n1", "n2")):
         assert specs.read(_pod(*case)) == SpecCache().read(_pod(*case)), case
 
 
-def test_a_spec_from_a_template_is_that_of_the_whole_pod() -> None:
+def test_spec_built_from_cached_template_equals_direct_parse_of_pod() -> None:
     specs = SpecCache()
     for spec, namespace, index in product(_specs("n1"), "ab", "01"):
         found, labels = specs.read(_pod(spec, namespace, index, "n1")), {"index": index, "job": "j"}
@@ -50,7 +50,7 @@ def test_a_spec_from_a_template_is_that_of_the_whole_pod() -> None:
         assert found.peer == peer_of(spec, namespace, labels)
 
 
-def test_pods_of_a_job_share_their_equal_labels() -> None:
+def test_equal_labels_of_different_pods_are_interned_to_one_object() -> None:
     specs = SpecCache()
     *_, one, other = (specs.read(_pod({}, "a", index, f"n{index}")) for index in "012")
     assert one.peer.labels[1] is other.peer.labels[1]

@@ -48,7 +48,7 @@ def bound(name: str, to: str = "n") -> ev.PodBound:
     return ev.PodBound(pod=f"default/{name}", uid=f"uid-of-{name}", group=f"default/{name[0]}", node=to)
 
 
-def test_every_level_gets_its_condition() -> None:
+def test_tree_attempt_sets_conditions_on_composite_groups_and_pods() -> None:
     story = tree()
     why = finding("PodGroup/default/b", "Unschedulable", "why", untried=("default/b-0",), text="short")
     story.append(
@@ -74,7 +74,7 @@ def test_every_level_gets_its_condition() -> None:
     )
 
 
-def test_a_composite_that_was_scheduled_stays_so() -> None:
+def test_scheduled_condition_of_composite_stays_true_after_failed_attempt() -> None:
     story = tree()
     story.append(attempted(story, "scheduled", finding(ROOT, "Success")), bound("a-0"))
     story.append(attempted(story, "unschedulable", finding(ROOT, "Unschedulable", "no")))
@@ -91,7 +91,9 @@ def test_a_composite_that_was_scheduled_stays_so() -> None:
         pytest.param(2, 6, 21, id="four Pods"),
     ],
 )
-def test_a_tree_backs_off_for_all_its_pods(pods: int, failures: int, seconds: int) -> None:
+def test_max_backoff_of_tree_scales_with_pod_count_of_all_its_groups(
+    pods: int, failures: int, seconds: int
+) -> None:
     story = tree(pods=pods)
     for _ in range(failures):
         story.append(attempted(story, "unschedulable", finding(ROOT, "Unschedulable", "no")))
@@ -99,7 +101,7 @@ def test_a_tree_backs_off_for_all_its_pods(pods: int, failures: int, seconds: in
     assert (entity.unschedulable, entity.due_us) == (failures, story.now + seconds * SECOND)
 
 
-def test_who_is_left_of_an_attempt_keeps_its_place() -> None:
+def test_partly_bound_tree_retains_queue_timestamp_for_remaining_pods() -> None:
     story = tree(pods=2).wait(5)
     before = story.state.queue.entities[ROOT]
     since, first = before.timestamp, before.arrival
@@ -111,7 +113,7 @@ def test_who_is_left_of_an_attempt_keeps_its_place() -> None:
     assert not story.state.queue.entities
 
 
-def test_who_came_to_any_group_while_the_attempt_was_made_is_a_new_entity() -> None:
+def test_pod_added_during_successful_tree_attempt_gets_fresh_queue_entry() -> None:
     story = tree().wait(3)
     attempt = attempted(story, "scheduled")
     story.add(pod("b-9", group="b")).wait(4)
@@ -120,7 +122,7 @@ def test_who_came_to_any_group_while_the_attempt_was_made_is_a_new_entity() -> N
     assert (entity.attempts, entity.timestamp) == (0, story.now - 4 * SECOND)
 
 
-def test_members_of_all_groups_count_the_attempts_they_were_in() -> None:
+def test_tree_attempt_increments_attempt_count_of_pods_in_all_groups() -> None:
     story = tree()
     story.append(attempted(story, "unschedulable", finding(ROOT, "Unschedulable", "no")))
     assert [story.state.pods[f"default/{name}-0"].attempts for name in "ab"] == [1, 1]
@@ -146,7 +148,7 @@ def test_members_of_all_groups_count_the_attempts_they_were_in() -> None:
         ),
     ],
 )
-def test_a_change_of_any_group_is_one_of_its_own(change: ev.Payload) -> None:
+def test_change_to_any_group_in_unschedulable_tree_requeues_the_tree(change: ev.Payload) -> None:
     story = tree().add(composite("inner", 1, **under("root")))
     story.append(attempted(story, "unschedulable", finding(ROOT, "Unschedulable", "no")))
     assert not story.state.queue.is_woken(story.state.queue.entities[ROOT])
@@ -165,7 +167,7 @@ def test_a_nomination_of_one_member_does_not_wake_its_own_tree() -> None:
     assert story.state.queue.entities[ROOT].changed == story.state.position
 
 
-def test_all_groups_of_a_unit_say_that_it_goes_and_none_above_it() -> None:
+def test_eviction_sets_disruption_condition_only_up_to_mode_all_ancestor() -> None:
     story = MemoryLog(node("n"), composite("top"), group("a", **under("root")))
     story.add(composite("root", disruptionMode={"all": {}}, **under("top")))
     story.add(pod("a-0", group="a", node="n"))

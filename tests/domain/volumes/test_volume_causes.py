@@ -6,7 +6,7 @@ from ganger.domain.describing.figures import CauseKind
 from ganger.domain.volumes.facts import SELECTED_NODE
 from ganger.domain.volumes.topology import ZONE
 from ganger.testing.manifests import Manifest, group, pod, priority_class, topology_constraint
-from support.objects.books import MemoryCluster
+from support.objects.memory_clusters import MemoryCluster
 from support.objects.volumes import (
     DRIVER,
     claim,
@@ -122,7 +122,7 @@ CASES: dict[str, list[Manifest]] = {
 
 
 @pytest.mark.parametrize("expected", CASES)
-def test_the_cause_names_what_is_in_the_way(expected: str) -> None:
+def test_why_cause_names_claim_volume_or_driver_that_blocks_pod(expected: str) -> None:
     cluster = MemoryCluster(host("a1", gpu=2), host("b1", gpu=8), *CASES[expected]).settle()
     cause = cluster.why("PodGroup/default/g" if cluster.state.groups else "Pod/default/p").cause
     assert cause is not None
@@ -130,14 +130,14 @@ def test_the_cause_names_what_is_in_the_way(expected: str) -> None:
     assert cause.kind is (CauseKind.TOPOLOGY if cause.topology_key else CauseKind.VOLUMES)
 
 
-def test_a_disk_is_not_the_cause_if_no_node_has_room() -> None:
+def test_cause_is_resources_not_volumes_if_no_node_has_enough_cpu() -> None:
     cluster = MemoryCluster(host("a1"), host("b1"), *disk("x", "a"), user("p", "x", cpu="9")).settle()
     cause = cluster.why("Pod/default/p").cause
     assert cause is not None
     assert cause.kind is CauseKind.RESOURCES
 
 
-def test_a_gang_waits_until_the_lower_user_of_its_claim_ends() -> None:
+def test_gang_does_not_preempt_user_of_its_read_write_once_pod_claim() -> None:
     cluster = MemoryCluster(
         host("a1"),
         priority_class("high", 9),
@@ -161,6 +161,8 @@ def test_a_gang_waits_until_the_lower_user_of_its_claim_ends() -> None:
         ([storage_class("s"), user("p", "x")], "is bound to volume pvc-x; used by Pod default/p"),
     ],
 )
-def test_why_of_a_claim(others: list[Manifest], note: str) -> None:
+def test_why_of_pvc_reports_its_binding_state_and_the_pods_using_it(
+    others: list[Manifest], note: str
+) -> None:
     cluster = MemoryCluster(host("a1"), claim("x", "s"), *others).settle()
     assert cluster.why("PersistentVolumeClaim/default/x").note == f"it {note}"

@@ -14,7 +14,7 @@ from ganger.domain.volumes.facts import claim_facts
 from ganger.domain.volumes.supply import DelayedClaim, VolumeOffer, capacity_score
 from ganger.domain.volumes.topology import HOSTNAME, REGION, ZONE, Reach, ReachIndex, node_matches_terms
 from ganger.testing.manifests import Manifest, node, pod, priority_class
-from support.objects.books import MemoryCluster
+from support.objects.memory_clusters import MemoryCluster
 from support.objects.volumes import (
     DRIVER,
     attachment,
@@ -48,7 +48,7 @@ def nodes_of(*manifests: Manifest) -> dict[str, str | None]:
 
 
 @given(st.lists(st.none() | st.lists(terms, max_size=2).map(tuple), max_size=4))
-def test_the_fast_ways_agree_with_a_look_at_each_affinity(affinities: list[Reach]) -> None:
+def test_volume_node_affinity_index_matches_check_of_each_affinity(affinities: list[Reach]) -> None:
     columns = NodeColumns(map(node_facts, [host("a1"), host("a2"), host("b1"), node("bare")]))
     index = ReachIndex((affinity, number) for number, affinity in enumerate(affinities))
     for facts, reached in zip(columns.facts, nodes_reaching_any(affinities, columns), strict=True):
@@ -70,7 +70,7 @@ places = st.sampled_from(["", "a", "b", "a1", "b2"])
     of=st.sampled_from(["local", "only-b"]),
     claims=st.lists(st.sampled_from("xyz"), min_size=2, max_size=3),
 )
-def test_kept_and_bulk_answers_equal_those_for_one_node(
+def test_cached_bulk_volume_filter_results_match_per_node_check(
     free: list[str], bound: str, of: str, claims: list[str]
 ) -> None:
     cluster = MemoryCluster(*map(host, ["a1", "a2", "b1", "b2", "b3"]), limit("b1", 2), *disk("own", bound))
@@ -99,7 +99,9 @@ def test_kept_and_bulk_answers_equal_those_for_one_node(
         pytest.param({ZONE: "a", REGION: "r"}, {ZONE: "a"}, False, id="node without region"),
     ],
 )
-def test_zone_labels(of_volume: dict[str, str], of_node: dict[str, str], *, fits: bool) -> None:
+def test_volume_zone_filter_handles_legacy_and_missing_topology_labels(
+    of_volume: dict[str, str], of_node: dict[str, str], *, fits: bool
+) -> None:
     labelled = with_metadata(volume("v"), labels=of_volume)
     assert bool(nodes_of(node("n", labels=of_node), labelled, claim("x"), user("p", "x"))["p"]) == fits
 
@@ -114,7 +116,9 @@ def test_zone_labels(of_volume: dict[str, str], of_node: dict[str, str], *, fits
         ("rbd", {"image": "i", "monitors": ["a"]}, {"pool": "other"}, True),
     ],
 )
-def test_inline_disks(source: str, one: Manifest, difference: Manifest, *, fits: bool) -> None:
+def test_pods_with_conflicting_inline_disks_cannot_share_a_node(
+    source: str, one: Manifest, difference: Manifest, *, fits: bool
+) -> None:
     old = pod("old", node="n", volumes=[{"name": "d", source: one}])
     assert (
         bool(nodes_of(node("n"), old, pod("p", volumes=[{"name": "d", source: one | difference}]))["p"])
@@ -132,12 +136,14 @@ def test_inline_disks(source: str, one: Manifest, difference: Manifest, *, fits:
         pytest.param("a", [(None, 0)], 0, id="no capacity"),
     ],
 )
-def test_score(classes: str, sources: list[tuple[str | None, int]], expected: int) -> None:
+def test_capacity_score_averages_volume_utilization_per_storage_class(
+    classes: str, sources: list[tuple[str | None, int]], expected: int
+) -> None:
     claims = [DelayedClaim(claim_facts("default/x", claim("x", name)).request) for name in classes]
     assert capacity_score(claims, [VolumeOffer(name, size * 2**30) for name, size in sources]) == expected
 
 
-def test_a_volume_that_a_member_took_is_gone_on_all_nodes() -> None:
+def test_volume_taken_by_one_member_is_unavailable_to_the_next() -> None:
     volumes = [local_class(), volume("v", "local", at="a"), volume("w", "local", at="b")]
     placed = nodes_of(
         *map(host, ["a1", "a2", "b1"]),
@@ -149,7 +155,7 @@ def test_a_volume_that_a_member_took_is_gone_on_all_nodes() -> None:
     assert placed == {"g-0": "a1", "g-1": "b1"}
 
 
-def test_members_follow_the_volume_of_their_shared_claim_although_the_class_could_make_one() -> None:
+def test_members_sharing_claim_must_all_fit_where_its_matched_volume_is() -> None:
     placed = nodes_of(
         host("a1"),
         host("b1"),
@@ -161,7 +167,7 @@ def test_members_follow_the_volume_of_their_shared_claim_although_the_class_coul
     assert placed == {"g-0": None, "g-1": None}
 
 
-def test_two_volumes_with_one_handle_count_once() -> None:
+def test_volumes_with_same_csi_handle_count_once_toward_attach_limit() -> None:
     twin = [volume("twin", csi={"driver": DRIVER, "volumeHandle": "pv-x"}), claim("y", volumeName="twin")]
     assert nodes_of(host("a1"), limit("a1", 1), *disk("x"), *twin, *gang("x", "y"))["g-1"] == "a1"
 
@@ -175,7 +181,9 @@ def test_two_volumes_with_one_handle_count_once() -> None:
         pytest.param("gone", "a1", True, id="no such volume"),
     ],
 )
-def test_a_volume_attachment_counts_until_it_is_deleted(name: str, on: str, *, fits: bool) -> None:
+def test_volume_attachment_counts_toward_attach_limit_until_deleted(
+    name: str, on: str, *, fits: bool
+) -> None:
     cluster = MemoryCluster(host("a1"), limit("a1", 2), *disk("used"), *disk("unused"), *disk("x"))
     cluster.apply([attachment(name, on), user("old", "used", node="a1"), user("p", "x")])
     assert bool(cluster.settle().state.pods["default/p"].node) == fits
@@ -190,7 +198,7 @@ def test_a_single_pod_evicts_the_user_of_its_read_write_once_pod_claim() -> None
     }
 
 
-def test_a_volume_that_comes_elsewhere_ends_the_binding() -> None:
+def test_pod_is_rescheduled_if_its_claim_binds_volume_in_another_zone() -> None:
     cluster = MemoryCluster(
         host("a1"), host("b1"), storage_class("s", "broken.io"), claim("x", "s"), user("p", "x")
     ).settle()
@@ -199,7 +207,7 @@ def test_a_volume_that_comes_elsewhere_ends_the_binding() -> None:
     assert cluster.settle().state.pods["default/p"].node == "b1"
 
 
-def test_a_victim_which_waits_for_its_volume_is_deleted() -> None:
+def test_preemption_deletes_victim_still_waiting_for_its_volume() -> None:
     cluster = MemoryCluster(
         host("a1"), storage_class("s", "broken.io"), claim("x", "s"), user("low", "x", cpu="8")
     )

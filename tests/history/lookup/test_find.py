@@ -14,33 +14,32 @@ from support.running.observed import added, observed, recorded
 Manifest = dict[str, Any]
 
 
-def of(manifest: Manifest, kind: str, name: str) -> Manifest:
-    """`manifest`, with an owner."""
+def with_owner(manifest: Manifest, kind: str, name: str) -> Manifest:
     manifest["metadata"]["ownerReferences"] = [{"apiVersion": "v1", "kind": kind, "name": name, "uid": "u"}]
     return manifest
 
 
-def labelled(name: str, key: str, value: str, **more: Any) -> Manifest:
-    """A Pod that an object between has made, which names the workload by a label."""
+def labelled_pod(name: str, key: str, value: str, **more: Any) -> Manifest:
+    """Return a Pod that names its workload only by a label; its owner is an intermediate object."""
     made = pod(name, **more)
     made["metadata"]["labels"] = {key: value}
-    return of(made, "Pod", "between")
+    return with_owner(made, "Pod", "between")
 
 
 MADE = [
     node("n1", gpu=8),
     group("llama-gang", 2),
-    labelled("llama-worker-0", "training.kubeflow.org/job-name", "llama", group="llama-gang"),
-    labelled("llama-worker-1", "training.kubeflow.org/job-name", "llama", group="llama-gang"),
-    of(pod("batch-a"), "Job", "batch"),
-    of(pod("nightly-a"), "Job", "nightly-29441010"),
-    of(pod("other-a"), "Job", "nightly-2"),
-    labelled("ray-head", "ray.io/originated-from-cr-name", "tune"),
-    labelled("set-0", "jobset.sigs.k8s.io/jobset-name", "sweep"),
-    labelled("lws-0", "leaderworkerset.sigs.k8s.io/name", "serve"),
-    of(labelled("web-5d4f-x", "pod-template-hash", "5d4f"), "ReplicaSet", "web-5d4f"),
-    of(pod("db-0"), "StatefulSet", "db"),
-    of(pod("far-a", namespace="research"), "Job", "far"),
+    labelled_pod("llama-worker-0", "training.kubeflow.org/job-name", "llama", group="llama-gang"),
+    labelled_pod("llama-worker-1", "training.kubeflow.org/job-name", "llama", group="llama-gang"),
+    with_owner(pod("batch-a"), "Job", "batch"),
+    with_owner(pod("nightly-a"), "Job", "nightly-29441010"),
+    with_owner(pod("other-a"), "Job", "nightly-2"),
+    labelled_pod("ray-head", "ray.io/originated-from-cr-name", "tune"),
+    labelled_pod("set-0", "jobset.sigs.k8s.io/jobset-name", "sweep"),
+    labelled_pod("lws-0", "leaderworkerset.sigs.k8s.io/name", "serve"),
+    with_owner(labelled_pod("web-5d4f-x", "pod-template-hash", "5d4f"), "ReplicaSet", "web-5d4f"),
+    with_owner(pod("db-0"), "StatefulSet", "db"),
+    with_owner(pod("far-a", namespace="research"), "Job", "far"),
 ]
 
 
@@ -62,7 +61,9 @@ MADE = [
         pytest.param("sts", "db", ["Pod/default/db-0"], id="a StatefulSet"),
     ],
 )
-def test_what_a_workload_has_made(tmp_path: Path, workload: str, name: str, found: list[str]) -> None:
+def test_workload_kind_and_name_resolve_to_its_pods_or_pod_group(
+    tmp_path: Path, workload: str, name: str, found: list[str]
+) -> None:
     with observed(tmp_path, added(*MADE)) as cluster:
         made = find_made_by_workload(cluster, cluster.state, workload, name, "default")
     assert [f"{each.kind.name}/{each.key}" for each in made] == found
@@ -75,12 +76,14 @@ def test_what_a_workload_has_made(tmp_path: Path, workload: str, name: str, foun
         pytest.param("bacth", "belongs to job/bacth; similar: job/batch$", id="misspelt"),
     ],
 )
-def test_a_workload_without_pods(tmp_path: Path, name: str, told: str) -> None:
+def test_unknown_workload_raises_not_found_and_suggests_similar_names(
+    tmp_path: Path, name: str, told: str
+) -> None:
     with observed(tmp_path, added(*MADE)) as cluster, pytest.raises(NotFound, match=told):
         find_made_by_workload(cluster, cluster.state, "job", name, "default")
 
 
-def test_a_workload_in_another_namespace(tmp_path: Path) -> None:
+def test_workload_is_found_in_other_namespace_unless_namespace_is_fixed(tmp_path: Path) -> None:
     with observed(tmp_path, added(*MADE)) as cluster:
         (found,) = find_made_by_workload(cluster, cluster.state, "job", "far", "default")
         assert found.key == "research/far-a"
@@ -88,7 +91,7 @@ def test_a_workload_in_another_namespace(tmp_path: Path) -> None:
             find_made_by_workload(cluster, cluster.state, "job", "far", "default", only=True)
 
 
-def test_the_members_of_a_group_that_was_not_read(tmp_path: Path) -> None:
+def test_name_of_missing_pod_group_raises_with_hint_to_save_pod_groups(tmp_path: Path) -> None:
     members = [pod(f"llama-{number}", group="llama") for number in range(12)]
     with observed(tmp_path, added(*members)) as cluster:
         told = r"'llama' is 12 Pods of PodGroup default/llama, .*: save the PodGroups, too$"
@@ -96,7 +99,7 @@ def test_the_members_of_a_group_that_was_not_read(tmp_path: Path) -> None:
             find_by_partial_name(cluster, cluster.state, "llama", "default")
 
 
-def test_what_waits_comes_first(tmp_path: Path) -> None:
+def test_unbound_pod_of_a_workload_is_listed_before_bound_pods(tmp_path: Path) -> None:
     with observed(tmp_path, recorded("jobset/no-room-for-one")[:35]) as cluster:
         first, *others = find_made_by_workload(cluster, cluster.state, "jobset", "train", "default")
         assert cluster.state.pods[first.key].node is None
@@ -113,13 +116,15 @@ def test_what_waits_comes_first(tmp_path: Path) -> None:
         pytest.param("n1", "Node/n1", id="a Node"),
     ],
 )
-def test_a_part_of_a_name(tmp_path: Path, text: str, found: str) -> None:
+def test_exact_or_partial_name_resolves_to_the_one_matching_object(
+    tmp_path: Path, text: str, found: str
+) -> None:
     with observed(tmp_path, added(*MADE)) as cluster:
         (like,) = find_by_partial_name(cluster, cluster.state, text, "default")
     assert f"{like.kind.name}/{like.key}" == found
 
 
-def test_the_name_of_a_workload_without_its_kind(tmp_path: Path) -> None:
+def test_workload_name_without_kind_resolves_to_its_pods(tmp_path: Path) -> None:
     with observed(tmp_path, recorded("jobset/no-room-for-one")[:35]) as cluster:
         first, *others = find_by_partial_name(cluster, cluster.state, "train", "default")
         assert cluster.state.pods[first.key].node is None
@@ -136,6 +141,6 @@ def test_the_name_of_a_workload_without_its_kind(tmp_path: Path) -> None:
         pytest.param("-0", "'-0' can be pod/db-0 -n default, pod/llama-worker-0 -n default, ", id="several"),
     ],
 )
-def test_no_one_object(tmp_path: Path, text: str, told: str) -> None:
+def test_unknown_misspelt_or_ambiguous_name_raises_not_found(tmp_path: Path, text: str, told: str) -> None:
     with observed(tmp_path, added(*MADE)) as cluster, pytest.raises(NotFound, match=told):
         find_by_partial_name(cluster, cluster.state, text, "default")

@@ -37,7 +37,9 @@ def cluster(sqlite_store: Store) -> Cluster:
         pytest.param("-3600s", 2, VIRTUAL_START_US + HOUR, id="in seconds"),
     ],
 )
-def test_what_a_text_names(text: str, position: int, now: int, cluster: Cluster) -> None:
+def test_position_timestamp_or_age_parses_to_log_position_and_time(
+    text: str, position: int, now: int, cluster: Cluster
+) -> None:
     assert resolve_moment(cluster, text) == (position, now)
 
 
@@ -50,12 +52,12 @@ def test_only_the_start_of_a_range_can_be_before_the_log_begins(cluster: Cluster
 @pytest.mark.parametrize(
     "text", ["", "yesterday", "-2y", "-h", "2026-01-01", "2026-01-01T00:00:00", "1.5", "--2h"]
 )
-def test_what_names_no_moment(text: str, cluster: Cluster) -> None:
+def test_malformed_point_in_time_raises_value_error(text: str, cluster: Cluster) -> None:
     with pytest.raises(ValueError, match=r"position \(120\)"):
         resolve_moment(cluster, text)
 
 
-def test_the_future_is_not_in_the_log(cluster: Cluster) -> None:
+def test_position_beyond_end_of_log_is_rejected(cluster: Cluster) -> None:
     with pytest.raises(Expired, match=f"position {2**70} is in the future: the log ends at 3"):
         resolve_moment(cluster, str(2**70))
     with pytest.raises(Expired, match="position 4 is in the future: the log ends at 3"):

@@ -8,7 +8,7 @@ from ganger.replay.exporting.redact import redact_log
 from ganger.store.files.importing import import_log
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from support.objects.claiming import using
+from support.objects.claiming import claim_refs
 from support.objects.devices import claim, gpus, pool, request, resource
 from support.objects.gpu_cluster import GpuCluster, nodes
 from support.objects.services import replica
@@ -23,16 +23,16 @@ def redacted(memory, store):
     return Cluster.open(store, "shared", clock=cluster.clock).state
 
 
-def test_the_pods_of_two_templates_have_one_deployment(sqlite_store):
+def test_pods_of_two_replica_sets_still_share_one_deployment_after_redaction(sqlite_store):
     state = redacted(GpuCluster(*replica("old"), *replica("new", template="secret")), sqlite_store)
     (service,) = {each.service for each in state.pods.values()}
     assert service.startswith("Deployment/")
 
 
 @pytest.mark.parametrize(("name", "count"), [("gpu.secret.com", 2), ("mig.secret.com", 2), ("secret", 0)])
-def test_a_device_class_stays_one_for_gpus(sqlite_store, name, count):
+def test_gpu_device_class_still_counts_as_gpus_after_redaction(sqlite_store, name, count):
     devices = resource("DeviceClass", name), pool(gpus(8), "n0")
     asked = claim("c", request(count=2, deviceClassName=name))
-    user = replica("a", gpu=None, resourceClaims=using("c"))
+    user = replica("a", gpu=None, resourceClaims=claim_refs("c"))
     state = redacted(GpuCluster(*nodes(1), *devices, asked, *user), sqlite_store)
     assert [state.gpus_of(each) for each in state.pods.values()] == [count]

@@ -12,7 +12,7 @@ from ganger.store.files.importing import import_log
 from ganger.why.waiting.by_cause import JobsByCause
 from ganger.worker.cluster import Cluster
 from support.objects import devices
-from support.objects.mixed_gpus import GPU, WAYS, job_with, supply
+from support.objects.mixed_gpus import GPU, WAYS, job_with, node_objects
 from support.questions.creating import spec_of, thing
 from support.running.observed import added, observed
 
@@ -38,8 +38,8 @@ def cards_of_node(cluster):
 
 
 @pytest.mark.parametrize("way", WAYS)
-def test_nodes_pods_and_templates(redacted, way):
-    cluster = redacted(*supply(way), *job_with(way, "secret", 3, "Running", "Unbound"))
+def test_redaction_preserves_gpu_counts_of_nodes_and_jobs(redacted, way):
+    cluster = redacted(*node_objects(way), *job_with(way, "secret", 3, "Running", "Unbound"))
     assert [job.gpus for job in JobsByCause(cluster).refresh_jobs()] == [WAYS[way].of(3) * CARD]
     assert cards_of_node(cluster).total == WAYS[way].cards * CARD
 
@@ -59,25 +59,25 @@ def test_nodes_pods_and_templates(redacted, way):
         ),
     ],
 )
-def test_labels(redacted, resource, labels, cards):
+def test_redaction_preserves_gpu_counts_derived_from_node_labels(redacted, resource, labels, cards):
     node = thing("Node", "secret", namespace="", status={"allocatable": {resource: "28"}})
     node["metadata"]["labels"] = labels
     assert cards_of_node(redacted(node)).total == cards * CARD
 
 
-def test_the_profile_of_a_device(redacted):
+def test_redaction_preserves_gpu_share_of_a_mig_device_profile(redacted):
     slices = [
         devices.device(name, attributes={"profile": {"string": profile}, "uuid": {"string": "secret"}})
         for name, profile in (("a", "3g.40gb"), ("b", "secret"))
     ]
-    node, device_class, *_ = supply("claims")
+    node, device_class, *_ = node_objects("claims")
     assert cards_of_node(redacted(node, device_class, devices.pool(slices, "claims"))).total == CARD * 10 // 7
 
 
 @pytest.mark.parametrize(("namespace", "is_free"), [("secret-resource-reservation", True), ("secret", False)])
-def test_the_pod_that_reserves_a_card(redacted, namespace, is_free):
+def test_gpu_reservation_pod_still_counts_no_gpus_after_redaction(redacted, namespace, is_free):
     spec = spec_of(limits={GPU: "1"}, nodeName="fraction")
     pod = thing("Pod", "gpu-reservation-secret", namespace=namespace, spec=spec)
     pod["metadata"]["labels"] = {"runai-gpu-group": "secret"}
-    state = redacted(*supply("fraction"), pod).state
+    state = redacted(*node_objects("fraction"), pod).state
     assert [GpuCounts(state).of_pod(each) is NO_GPUS for each in state.pods.values()] == [is_free]

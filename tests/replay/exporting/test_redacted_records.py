@@ -1,4 +1,4 @@
-"""A pruned record can be redacted, and tells no more than the same window of the whole record."""
+"""A pruned record can be redacted, and reveals no more than the same window of the whole record."""
 
 from io import BytesIO
 from pathlib import Path
@@ -21,7 +21,7 @@ from support.running.advising import Advising, bound, refused
 from support.running.observed import FOREIGN, NATIVE, read_changes
 
 
-def _shared(cluster: Cluster, name: str, codes: dict[str, str], after: int = 0) -> Cluster:
+def _redacted_copy(cluster: Cluster, name: str, codes: dict[str, str], after: int = 0) -> Cluster:
     """The cluster `name`, imported from a redacted export. `codes` gets its pseudonyms."""
     file, store = BytesIO(), cluster.log.store
     carried = carried_positions(cluster.log, cluster.state_at(after)) if after else ()
@@ -34,12 +34,12 @@ def _shared(cluster: Cluster, name: str, codes: dict[str, str], after: int = 0) 
 
 def _check_prunes(cluster: Cluster, *, step: int) -> None:
     codes: dict[str, str] = {}
-    whole = _shared(cluster, "whole", codes)
+    whole = _redacted_copy(cluster, "whole", codes)
     last = batch_boundary_before(cluster.log, cluster.state.position - 1)
     for cut in range(step, last + 1, step):
         prune(cluster, cut)
         for after in (0, last):
-            shared = _shared(cluster, f"cut-{cut}-{after}", codes, after)
+            shared = _redacted_copy(cluster, f"cut-{cut}-{after}", codes, after)
             begins = shared.log.begins_after()
             assert begins == (after or cluster.log.begins_after())
             assert encode_state(shared.state_at(begins)) == encode_state(whole.state_at(begins))
@@ -50,14 +50,14 @@ def _check_prunes(cluster: Cluster, *, step: int) -> None:
 @pytest.mark.parametrize(
     "path", [*NATIVE, *sorted(FOREIGN.glob("*/*.jsonl*"))][::8], ids=lambda path: path.stem
 )
-def test_recordings(sqlite_store: Store, path: Path) -> None:
+def test_pruned_recording_redacts_to_same_state_as_whole_and_replays(sqlite_store: Store, path: Path) -> None:
     record = Advising(sqlite_store)
     for change in read_changes(path):
         record.write([change])
     _check_prunes(record.cluster, step=record.cluster.state.position // 3)
 
 
-def test_what_only_pruned_events_have_said(sqlite_store: Store) -> None:
+def test_names_known_only_from_pruned_events_are_redacted_too(sqlite_store: Store) -> None:
     host, runs = node("secret-node"), pod("secret-a", namespace="secret")
     waits = pod("secret-b", cpu="999", namespace="secret")
     record = Advising(sqlite_store, host, runs, waits)
@@ -72,7 +72,7 @@ def test_what_only_pruned_events_have_said(sqlite_store: Store) -> None:
     _check_prunes(record.cluster, step=1)
 
 
-def test_a_state_which_does_not_follow_from_the_events_is_noticed(sqlite_store: Store) -> None:
+def test_state_cannot_be_rebuilt_if_any_carried_event_is_missing(sqlite_store: Store) -> None:
     record = Advising(sqlite_store, node("n1"), pod("a"))
     record.see(bound(pod("a"), "n1"))
     log, state = record.cluster.log, record.cluster.state

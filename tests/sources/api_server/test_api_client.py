@@ -15,7 +15,7 @@ from support.api_servers.scripted_api_server import (
     Reply,
     ScriptedApiServer,
     Silence,
-    made,
+    http_reply,
     recorded,
     recorded_body,
     recorded_request,
@@ -38,12 +38,12 @@ def _client(url: str, pause: Callable[[float], None] = lambda seconds: None) -> 
         pytest.param(["refused/too-many-requests-429"], [1.0], id="flow control"),
         pytest.param(["refused/kind-just-created-429"] * 2, [1.0, 1.0], id="a kind that was just created"),
         pytest.param(["refused/just-started-403"], [1.0], id="a server that has just started"),
-        pytest.param([made(b"", "503 Service Unavailable", Retry_After="7")], [7.0], id="Retry-After"),
+        pytest.param([http_reply(b"", "503 Service Unavailable", Retry_After="7")], [7.0], id="Retry-After"),
         pytest.param(["list/cut"] * 2, [], id="an answer that ends in its middle"),
         pytest.param([Reply(b"", ends=True)], [], id="a connection that was closed meanwhile"),
     ],
 )
-def test_what_passes_is_asked_again(
+def test_transient_failures_are_retried_with_the_expected_delay(
     server: ScriptedApiServer, first: list[Reply | str], pauses: list[float]
 ) -> None:
     waited: list[float] = []
@@ -55,7 +55,7 @@ def test_what_passes_is_asked_again(
     assert len(server.asked(PODS)) == len(first) + 1
 
 
-def test_a_server_that_stays_busy_is_given_up(server: ScriptedApiServer) -> None:
+def test_client_gives_up_after_persistent_429_responses(server: ScriptedApiServer) -> None:
     server.answer(PODS, "refused/too-many-requests-429")
     with _client(server.url) as client, pytest.raises(RequestRefused, match=r"429.*Too many requests"):
         client.get(PODS)
@@ -73,7 +73,9 @@ READS = [name for name in recordings() if recorded_request(name).startswith("GET
 
 @pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("name", READS)
-def test_every_recorded_answer_is_given_whole_or_told_in_a_line(server: ScriptedApiServer, name: str) -> None:
+def test_each_recorded_response_returns_its_body_or_a_one_line_error(
+    server: ScriptedApiServer, name: str
+) -> None:
     server.answer(PODS, name)
     head, _, _ = recorded(name).content.partition(b"\r\n")
     with _client(server.url) as client:
@@ -94,11 +96,11 @@ def test_every_recorded_answer_is_given_whole_or_told_in_a_line(server: Scripted
         pytest.param("refused/unauthorized-401", CredentialsFailed, "of user 'alice': they", id="401"),
         pytest.param("refused/one-kind-403", RequestRefused, "(403): podgroups.scheduling.k8s.io", id="403"),
         pytest.param("refused/kind-not-created-404", RequestRefused, "(404): 404 page not found", id="404"),
-        pytest.param(made(b"<html>Log in"), RequestRefused, "something else than", id="a web page"),
+        pytest.param(http_reply(b"<html>Log in"), RequestRefused, "something else than", id="a web page"),
         pytest.param(Reply(b"SSH-2.0-x\r\n", ends=True), Unreachable, "closed the connection", id="no HTTP"),
     ],
 )
-def test_what_does_not_pass_is_one_line(
+def test_permanent_failure_raises_one_line_error_that_names_the_server(
     server: ScriptedApiServer, reply: Reply | Silence | str, kind: type[ClusterError], text: str
 ) -> None:
     server.answer(PODS, reply)
@@ -109,27 +111,27 @@ def test_what_does_not_pass_is_one_line(
     assert "\n" not in str(raised.value)
 
 
-def test_a_server_that_is_not_there() -> None:
+def test_refused_connection_raises_unreachable() -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
     with _client(f"http://127.0.0.1:{port}") as client, pytest.raises(Unreachable, match="refused; check"):
         client.get("/api")
 
 
-def test_a_name_that_does_not_exist(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unresolvable_host_name_raises_unreachable(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(socket, "getaddrinfo", Mock(side_effect=socket.gaierror))
     with _client("https://api.invalid") as client, pytest.raises(Unreachable, match="its name is not known"):
         client.get("/api")
 
 
-def test_a_path_of_the_server_stands_before_all_others(server: ScriptedApiServer) -> None:
+def test_path_in_server_url_prefixes_each_request_path(server: ScriptedApiServer) -> None:
     server.answer(f"/clusters/a{PODS}", "list/empty")
     with _client(f"{server.url}/clusters/a/") as client:
         client.get(PODS)
 
 
-def test_every_request_that_could_store_is_a_dry_run(server: ScriptedApiServer) -> None:
-    server.answer(PODS, made({}, "201 Created", Warning='299 - "a \\"b\\", c", 299 - "d"'))
+def test_dry_run_always_sends_dry_run_all_and_parses_warning_headers(server: ScriptedApiServer) -> None:
+    server.answer(PODS, http_reply({}, "201 Created", Warning='299 - "a \\"b\\", c", 299 - "d"'))
     with _client(server.url) as client:
         assert client.dry_run("POST", PODS, {}, {"dryRun": ""}).warnings == ('a "b", c', "d")
         client.dry_run("PATCH", PODS, {}, {})
@@ -138,7 +140,7 @@ def test_every_request_that_could_store_is_a_dry_run(server: ScriptedApiServer) 
 
 
 def test_a_redirect_cannot_turn_a_dry_run_into_a_write(server: ScriptedApiServer) -> None:
-    server.answer(PODS, made(b"", "307 Temporary Redirect", Location="/other"))
+    server.answer(PODS, http_reply(b"", "307 Temporary Redirect", Location="/other"))
     with _client(server.url) as client, pytest.raises(Unreachable, match="changes its query"):
         client.dry_run("POST", PODS, {}, {})
     assert not server.asked("/other")

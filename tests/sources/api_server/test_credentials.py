@@ -13,8 +13,8 @@ from ganger.sources.api_server.errors import BadKubeconfig, ClusterError, Creden
 from ganger.sources.api_server.opening import open_cluster
 from support.api_servers.scripted_api_server import (
     ScriptedApiServer,
+    ca_entry,
     small_cluster,
-    trusting,
     write_kubeconfig,
 )
 
@@ -61,9 +61,11 @@ def _plugin(
     return {"exec": entry}
 
 
-def _shown(folder: Path, server: ScriptedApiServer, user: dict[str, Any], **cluster: Any) -> list[str | None]:
+def _sent_authorizations(
+    folder: Path, server: ScriptedApiServer, user: dict[str, Any], **cluster: Any
+) -> list[str | None]:
     """The `Authorization` of each request when a cluster is read."""
-    cluster = trusting() | cluster
+    cluster = ca_entry() | cluster
     with open_cluster(kubeconfig=write_kubeconfig(folder, server.url, cluster=cluster, user=user)) as source:
         list(source.moments)
     return [request.headers.get("authorization") for request in server.requests]
@@ -78,14 +80,18 @@ def _shown(folder: Path, server: ScriptedApiServer, user: dict[str, Any], **clus
         pytest.param(_oidc(VALID), f"Bearer {VALID}", id="oidc"),
     ],
 )
-def test_what_the_kubeconfig_says_is_shown(
+def test_kubeconfig_credentials_are_sent_as_authorization_header(
     server: ScriptedApiServer, tmp_path: Path, user: dict[str, Any], expected: str | None
 ) -> None:
-    assert set(_shown(tmp_path, server, user)) == {expected}
+    assert set(_sent_authorizations(tmp_path, server, user)) == {expected}
 
 
-def test_another_user_can_be_taken_on(server: ScriptedApiServer, tmp_path: Path) -> None:
-    _shown(tmp_path, server, {"as": "bob", "as-groups": ["dev"], "as-user-extra": {"a/b": ["c"]}})
+def test_as_user_groups_and_extra_are_sent_as_impersonation_headers(
+    server: ScriptedApiServer, tmp_path: Path
+) -> None:
+    _sent_authorizations(
+        tmp_path, server, {"as": "bob", "as-groups": ["dev"], "as-user-extra": {"a/b": ["c"]}}
+    )
     headers = server.requests[0].headers
     assert {name: value for name, value in headers.items() if name.startswith("impersonate")} == {
         "impersonate-user": "bob",
@@ -94,10 +100,10 @@ def test_another_user_can_be_taken_on(server: ScriptedApiServer, tmp_path: Path)
     }
 
 
-def test_a_file_with_a_token_is_read_again(server: ScriptedApiServer, tmp_path: Path) -> None:
+def test_rotated_token_file_is_reread_for_later_requests(server: ScriptedApiServer, tmp_path: Path) -> None:
     token = tmp_path / "token"
     token.write_text("old\n")
-    file = write_kubeconfig(tmp_path, server.url, cluster=trusting(), user={"tokenFile": "token"})
+    file = write_kubeconfig(tmp_path, server.url, cluster=ca_entry(), user={"tokenFile": "token"})
     with open_cluster(kubeconfig=file) as source:
         token.write_text("new\n")
         list(source.moments)
@@ -107,59 +113,68 @@ def test_a_file_with_a_token_is_read_again(server: ScriptedApiServer, tmp_path: 
 
 @pytest.mark.parametrize("version", [V1, V1BETA1])
 @pytest.mark.processes
-def test_a_command_prints_credentials_once(server: ScriptedApiServer, tmp_path: Path, version: str) -> None:
-    assert set(_shown(tmp_path, server, _plugin(tmp_path, version))) == {"Bearer alice-1"}
+def test_exec_plugin_runs_once_and_its_token_is_reused(
+    server: ScriptedApiServer, tmp_path: Path, version: str
+) -> None:
+    assert set(_sent_authorizations(tmp_path, server, _plugin(tmp_path, version))) == {"Bearer alice-1"}
 
 
 @pytest.mark.processes
-def test_a_command_runs_again_when_its_credentials_have_expired(
+def test_exec_plugin_runs_again_when_its_credentials_have_expired(
     server: ScriptedApiServer, tmp_path: Path
 ) -> None:
-    shown = _shown(tmp_path, server, _plugin(tmp_path, expires="2001-01-01T00:00:00Z"))
+    shown = _sent_authorizations(tmp_path, server, _plugin(tmp_path, expires="2001-01-01T00:00:00Z"))
     assert shown[:3] == ["Bearer alice-1", "Bearer alice-3", "Bearer alice-4"]  # the handshake has asked, too
 
 
 @pytest.mark.processes
-def test_a_command_runs_again_when_its_token_is_refused(server: ScriptedApiServer, tmp_path: Path) -> None:
+def test_exec_plugin_runs_again_after_a_401_response(server: ScriptedApiServer, tmp_path: Path) -> None:
     server.answer("/api/v1/nodes", "refused/unauthorized-401", "list/nodes")
-    assert set(_shown(tmp_path, server, _plugin(tmp_path))) == {"Bearer alice-1", "Bearer alice-2"}
+    assert set(_sent_authorizations(tmp_path, server, _plugin(tmp_path))) == {
+        "Bearer alice-1",
+        "Bearer alice-2",
+    }
 
 
 @pytest.mark.processes
-def test_a_command_is_told_which_cluster_it_is(server: ScriptedApiServer, tmp_path: Path) -> None:
+def test_exec_plugin_receives_cluster_info_with_provide_cluster_info(
+    server: ScriptedApiServer, tmp_path: Path
+) -> None:
     extension = {"name": "client.authentication.k8s.io/exec", "extension": {"audience": "prod"}}
     user = _plugin(tmp_path, provideClusterInfo=True)
-    _shown(tmp_path, server, user, extensions=[extension])
+    _sent_authorizations(tmp_path, server, user, extensions=[extension])
     assert json.loads((tmp_path / "runs").read_text()) == {
         "apiVersion": V1,
         "kind": "ExecCredential",
         "spec": {
-            "cluster": {"config": {"audience": "prod"}, "server": server.url, **trusting()},
+            "cluster": {"config": {"audience": "prod"}, "server": server.url, **ca_entry()},
             "interactive": False,
         },
     }
 
 
 @pytest.mark.processes
-def test_a_command_is_told_the_authority_in_a_file(server: ScriptedApiServer, tmp_path: Path) -> None:
-    (tmp_path / "ca.crt").write_bytes(b64decode(trusting()["certificate-authority-data"]))
+def test_exec_plugin_receives_ca_file_as_certificate_authority_data(
+    server: ScriptedApiServer, tmp_path: Path
+) -> None:
+    (tmp_path / "ca.crt").write_bytes(b64decode(ca_entry()["certificate-authority-data"]))
     in_file = {"certificate-authority": "ca.crt", "certificate-authority-data": None}
-    _shown(tmp_path, server, _plugin(tmp_path, provideClusterInfo=True), **in_file)
+    _sent_authorizations(tmp_path, server, _plugin(tmp_path, provideClusterInfo=True), **in_file)
     assert json.loads((tmp_path / "runs").read_text())["spec"]["cluster"] == {
         "server": server.url,
-        **trusting(),
+        **ca_entry(),
     }
 
 
 @pytest.mark.parametrize("has", ["token", "tokenFile", "username", "certificate"])
 @pytest.mark.processes
-def test_a_command_does_not_run_for_a_user_with_credentials(
+def test_exec_plugin_does_not_run_if_user_has_static_credentials(
     server: ScriptedApiServer, tmp_path: Path, has: str
 ) -> None:
     (tmp_path / "abc").write_text("abc")
     pem = b64encode(trustme.CA().issue_cert("alice").private_key_and_cert_chain_pem.bytes()).decode()
     own = {"client-certificate-data": pem, "client-key-data": pem} if has == "certificate" else {has: "abc"}
-    _shown(tmp_path, server, _plugin(tmp_path) | own)
+    _sent_authorizations(tmp_path, server, _plugin(tmp_path) | own)
     assert not (tmp_path / "runs").exists()
 
 
@@ -171,41 +186,45 @@ def test_a_command_does_not_run_for_a_user_with_credentials(
         pytest.param({"token": "a\nb"}, "must be one line", id="two lines"),
     ],
 )
-def test_a_token_that_cannot_work_is_not_sent(
+def test_expired_missing_or_multiline_token_fails_before_any_request(
     server: ScriptedApiServer, tmp_path: Path, user: dict[str, Any], text: str
 ) -> None:
     with pytest.raises(CredentialsFailed, match=text):
-        _shown(tmp_path, server, user)
+        _sent_authorizations(tmp_path, server, user)
     assert server.requests == []
 
 
 @pytest.mark.parametrize("scheme", ["http://", "", "http://alice:secret@"])
-def test_no_credentials_go_without_tls(tmp_path: Path, scheme: str) -> None:
+def test_credentials_are_never_sent_over_plain_http(tmp_path: Path, scheme: str) -> None:
     (tmp_path / "token").write_text("abc")
     users = [{"token": "abc"}, {"tokenFile": "token"}, {"username": "a"}, _oidc(VALID), _plugin(tmp_path)]
     for user in users:
         with small_cluster(ScriptedApiServer()).running() as plain:
             plain.url = f"{scheme}127.0.0.1:{plain.port}"
-            assert set(_shown(tmp_path, plain, user | {"as": "bob"})) == {None}
+            assert set(_sent_authorizations(tmp_path, plain, user | {"as": "bob"})) == {None}
         assert plain.requests[0].headers["impersonate-user"] == "bob"  # as `kubectl proxy` needs it
     assert not (tmp_path / "runs").exists()
 
 
 @pytest.mark.parametrize("refusal", ["refused/unauthorized-401", "refused/one-kind-403"])
-def test_a_refusal_without_tls_says_why(tmp_path: Path, refusal: str) -> None:
+def test_401_or_403_over_http_explains_that_credentials_need_tls(tmp_path: Path, refusal: str) -> None:
     plain = ScriptedApiServer().answer("/api", refusal)
     with plain.running(), pytest.raises(ClusterError, match="credentials are sent over TLS only"):
-        _shown(tmp_path, plain, {"token": "abc"})
+        _sent_authorizations(tmp_path, plain, {"token": "abc"})
 
 
-def test_a_login_in_the_url_goes_over_tls(server: ScriptedApiServer, tmp_path: Path) -> None:
+def test_user_and_password_in_https_url_are_sent_as_basic_auth(
+    server: ScriptedApiServer, tmp_path: Path
+) -> None:
     server.url = server.url.replace("//", "//a:b@")
-    assert set(_shown(tmp_path, server, {})) == {"Basic YTpi"}
+    assert set(_sent_authorizations(tmp_path, server, {})) == {"Basic YTpi"}
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-be"])
-def test_files_as_windows_saves_them(server: ScriptedApiServer, tmp_path: Path, encoding: str) -> None:
-    authority = b64decode(trusting()["certificate-authority-data"]).decode()
+def test_kubeconfig_ca_and_token_files_work_with_crlf_bom_and_utf16(
+    server: ScriptedApiServer, tmp_path: Path, encoding: str
+) -> None:
+    authority = b64decode(ca_entry()["certificate-authority-data"]).decode()
     cluster, user = {"certificate-authority": "ca.crt"}, {"tokenFile": "token"}
     file = write_kubeconfig(tmp_path, server.url, cluster=cluster, user=user)
     bundle = f"# Főtanúsítvány\n{authority}Főtanúsítvány\n{trustme.CA().cert_pem.bytes().decode()}"
@@ -217,7 +236,9 @@ def test_files_as_windows_saves_them(server: ScriptedApiServer, tmp_path: Path, 
 
 def test_an_authority_without_a_certificate_is_refused(server: ScriptedApiServer, tmp_path: Path) -> None:
     with pytest.raises(BadKubeconfig, match="no certificate in PEM"):
-        _shown(tmp_path, server, {}, **{"certificate-authority-data": b64encode("# ő".encode()).decode()})
+        _sent_authorizations(
+            tmp_path, server, {}, **{"certificate-authority-data": b64encode("# ő".encode()).decode()}
+        )
 
 
 def _printing(version: str) -> dict[str, Any]:
@@ -240,11 +261,11 @@ def _printing(version: str) -> dict[str, Any]:
     ],
 )
 @pytest.mark.processes
-def test_a_command_that_does_not_help(
+def test_missing_or_failing_exec_plugin_raises_one_line_error(
     server: ScriptedApiServer, tmp_path: Path, changes: dict[str, Any], text: str
 ) -> None:
     with pytest.raises(CredentialsFailed, match=text) as raised:
-        _shown(tmp_path, server, _plugin(tmp_path, **changes))
+        _sent_authorizations(tmp_path, server, _plugin(tmp_path, **changes))
     assert "\n" not in str(raised.value)
 
 
@@ -259,8 +280,8 @@ def test_a_command_that_does_not_help(
         ),
     ],
 )
-def test_what_kubernetes_has_removed(
+def test_removed_auth_provider_and_v1alpha1_exec_plugin_are_rejected(
     server: ScriptedApiServer, tmp_path: Path, user: dict[str, Any], text: str
 ) -> None:
     with pytest.raises(BadKubeconfig, match=text):
-        _shown(tmp_path, server, user)
+        _sent_authorizations(tmp_path, server, user)

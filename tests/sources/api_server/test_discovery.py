@@ -13,7 +13,7 @@ from ganger.domain.workloads.needed_kinds import (
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.discovery import served_kinds
 from ganger.sources.api_server.kubeconfig import ClusterAccess, ClusterEntry
-from support.api_servers.scripted_api_server import ScriptedApiServer, made
+from support.api_servers.scripted_api_server import ScriptedApiServer, http_reply
 
 SCHEDULING = "/apis/scheduling.k8s.io"
 
@@ -39,10 +39,10 @@ def _without_aggregation(server: ScriptedApiServer) -> None:
             for kind in KINDS
             if kind.group == group and "v1" in kind.versions
         ]
-        server.answer(f"/apis/{group}/v1", made({"resources": resources}))
+        server.answer(f"/apis/{group}/v1", http_reply({"resources": resources}))
 
 
-def test_both_ways_to_ask_have_the_same_answer(server: ScriptedApiServer) -> None:
+def test_aggregated_and_legacy_discovery_find_the_same_kinds(server: ScriptedApiServer) -> None:
     groups = {kind.group for kind in KINDS}
     aggregated = _served(server, groups)
     _without_aggregation(server)
@@ -54,12 +54,12 @@ def test_both_ways_to_ask_have_the_same_answer(server: ScriptedApiServer) -> Non
     assert one_by_one["PodGroup.scheduling.k8s.io"].versions == ("v1beta1", "v1alpha3")
 
 
-def test_only_what_can_be_listed_is_served(server: ScriptedApiServer) -> None:
+def test_served_kinds_omits_kinds_without_the_list_verb(server: ScriptedApiServer) -> None:
     assert "Pod" in _served(server)
     assert "Binding" not in _served(server)
 
 
-def test_what_is_needed_is_read_in_the_version_that_ganger_knows(server: ScriptedApiServer) -> None:
+def test_needed_kinds_use_the_api_version_that_ganger_knows(server: ScriptedApiServer) -> None:
     needed = {kind.qualified_name: kind for kind in needed_kinds(_served(server).values())}
     assert needed.keys() == {"Event", *(kind.qualified_name for kind in (*KINDS, *BUILT_IN))}
     assert all(needed[kind.qualified_name].version == kind.version for kind in KINDS)
@@ -72,13 +72,15 @@ def test_what_is_needed_is_read_in_the_version_that_ganger_knows(server: Scripte
         pytest.param(("v2", "v1"), "v2", id="none: the one that the server prefers"),
     ],
 )
-def test_a_later_kubernetes_has_other_versions(served: tuple[str, ...], read: str) -> None:
+def test_known_api_version_is_chosen_else_the_servers_preferred_one(
+    served: tuple[str, ...], read: str
+) -> None:
     later = Kind(name="PodGroup", group=POD_GROUP.group, versions=served, plural="podgroups", short=())
     (kind,) = needed_kinds([later])
     assert kind.version == read
 
 
-def test_events_are_needed_where_another_system_speaks_in_them() -> None:
+def test_events_are_optional_unless_volcano_pod_groups_are_served() -> None:
     events = Kind(name="Event", group="", versions=("v1",), plural="events", short=())
     groups = Kind(
         name="PodGroup", group="scheduling.volcano.sh", versions=("v1beta1",), plural="podgroups", short=()
@@ -88,7 +90,7 @@ def test_events_are_needed_where_another_system_speaks_in_them() -> None:
     assert [kind.name for kind in needed_kinds([events, groups])] == ["PodGroup", "Event"]
 
 
-def test_what_every_cluster_serves_is_needed() -> None:
+def test_needed_kinds_includes_all_kinds_that_every_cluster_serves() -> None:
     assert [kind.name for kind in needed_kinds(ALWAYS_SERVED_KINDS)] == [
         kind.name for kind in ALWAYS_SERVED_KINDS
     ]

@@ -25,7 +25,7 @@ def _context(name: str, **fields: str) -> dict[str, Any]:
     return {"name": name, "context": fields}
 
 
-def test_several_files_are_one_and_the_first_entry_counts(tmp_path: Path) -> None:
+def test_kubeconfig_files_are_merged_and_the_first_entry_wins(tmp_path: Path) -> None:
     first = _write(tmp_path / "a", clusters=[_cluster("c", "https://first")], contexts=None, users=[])
     second = _write(
         tmp_path / "b",
@@ -39,7 +39,7 @@ def test_several_files_are_one_and_the_first_entry_counts(tmp_path: Path) -> Non
     assert (access.cluster.server, access.name, access.namespace) == ("https://first", "dev", "research")
 
 
-def test_paths_start_at_the_folder_of_their_file(tmp_path: Path) -> None:
+def test_relative_paths_resolve_against_the_kubeconfig_directory(tmp_path: Path) -> None:
     plugin = {"apiVersion": "client.authentication.k8s.io/v1", "command": "./bin/login"}
     file = _write(
         tmp_path / "sub" / "config",
@@ -63,7 +63,9 @@ def test_paths_start_at_the_folder_of_their_file(tmp_path: Path) -> None:
         pytest.param("lost", "there is no user 'gone'", id="user"),
     ],
 )
-def test_what_is_missing_is_named(tmp_path: Path, context: str | None, text: str) -> None:
+def test_error_names_the_missing_context_cluster_or_user(
+    tmp_path: Path, context: str | None, text: str
+) -> None:
     contexts = [
         _context("dev", cluster="c"),
         _context("lost", cluster="c", user="gone"),
@@ -82,19 +84,19 @@ def test_what_is_missing_is_named(tmp_path: Path, context: str | None, text: str
         pytest.param("", "names no current context", id="empty"),
     ],
 )
-def test_a_file_that_cannot_be_read_is_named(tmp_path: Path, content: str, text: str) -> None:
+def test_invalid_kubeconfig_error_starts_with_its_path(tmp_path: Path, content: str, text: str) -> None:
     (tmp_path / "config").write_text(content)
     with pytest.raises(BadKubeconfig, match=text) as raised:
         load_context([tmp_path / "config"])
     assert str(raised.value).startswith(f"{tmp_path / 'config'}")
 
 
-def test_a_file_that_is_not_there(tmp_path: Path) -> None:
+def test_missing_explicit_kubeconfig_raises_bad_kubeconfig(tmp_path: Path) -> None:
     with pytest.raises(BadKubeconfig, match="there is no such kubeconfig"):
         find_access(kubeconfig=tmp_path / "config")
 
 
-def test_without_a_kubeconfig_nothing_is_meant(tmp_path: Path) -> None:
+def test_no_kubeconfig_found_raises_error_that_suggests_the_flag(tmp_path: Path) -> None:
     with pytest.raises(NoKubeconfig, match="--kubeconfig FILE"):
         find_access(environment={"KUBECONFIG": str(tmp_path / "missing")})
 
@@ -106,7 +108,9 @@ def test_without_a_kubeconfig_nothing_is_meant(tmp_path: Path) -> None:
         pytest.param("fd00::1", "https://[fd00::1]:443", id="IPv6"),
     ],
 )
-def test_a_pod_uses_its_service_account(tmp_path: Path, host: str, server: str) -> None:
+def test_in_cluster_config_uses_service_account_token_and_namespace(
+    tmp_path: Path, host: str, server: str
+) -> None:
     for name, content in (("token", "t"), ("ca.crt", "c"), ("namespace", "research\n")):
         (tmp_path / name).write_text(content)
     access = in_cluster_access({"KUBERNETES_SERVICE_HOST": host, "KUBERNETES_SERVICE_PORT": "443"}, tmp_path)

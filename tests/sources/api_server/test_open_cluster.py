@@ -15,7 +15,7 @@ from ganger.store.engine import Store
 from ganger.whatif.whatif import whatif
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from support.api_servers.scripted_api_server import ScriptedApiServer, made, write_kubeconfig
+from support.api_servers.scripted_api_server import ScriptedApiServer, http_reply, write_kubeconfig
 
 PODS = "/api/v1/pods"
 NODES = "/api/v1/nodes"
@@ -40,19 +40,25 @@ def test_a_cluster_is_read_page_by_page(server: ScriptedApiServer, tmp_path: Pat
     assert second.query["continue"] != third.query["continue"]
 
 
-def test_the_time_is_that_of_the_server(server: ScriptedApiServer, tmp_path: Path) -> None:
+def test_observations_are_timestamped_with_the_api_servers_clock(
+    server: ScriptedApiServer, tmp_path: Path
+) -> None:
     with open_cluster(kubeconfig=write_kubeconfig(tmp_path, server.url)) as source:
         assert {moment.at for moment in source.moments} == {1797490809_000000}  # 2026-12-17T07:00:09Z
 
 
-def test_a_cluster_is_known_by_its_kube_system(server: ScriptedApiServer, tmp_path: Path) -> None:
+def test_cluster_id_is_the_uid_of_the_kube_system_namespace(
+    server: ScriptedApiServer, tmp_path: Path
+) -> None:
     found = {"items": [{"metadata": {"name": "kube-system", "uid": "1-2-3"}}]}
-    server.answer("/api/v1/namespaces", "list/empty", made(found))
+    server.answer("/api/v1/namespaces", "list/empty", http_reply(found))
     with open_cluster(kubeconfig=write_kubeconfig(tmp_path, server.url)) as source:
         assert source.cluster == "1-2-3"
 
 
-def test_a_list_that_has_expired_is_begun_anew(server: ScriptedApiServer, tmp_path: Path) -> None:
+def test_list_restarts_after_410_and_deletes_objects_no_longer_listed(
+    server: ScriptedApiServer, tmp_path: Path
+) -> None:
     server.answer(PODS, "list/pages-1", "list/pages-expired-410", "list/pages-2", "list/pages-3")
     with open_cluster(kubeconfig=write_kubeconfig(tmp_path, server.url)) as source:
         moments = [(each.seen.change, each.place) for each in source.moments if each.seen.kind == "Pod"]
@@ -77,7 +83,9 @@ def test_a_list_that_expires_again_and_again_is_given_up(server: ScriptedApiServ
         list(source.moments)
 
 
-def test_what_is_forbidden_is_said_with_its_rule(server: ScriptedApiServer, tmp_path: Path) -> None:
+def test_forbidden_kind_is_reported_with_the_missing_rbac_rule(
+    server: ScriptedApiServer, tmp_path: Path
+) -> None:
     server.forbid("podgroups")
     with open_cluster(kubeconfig=write_kubeconfig(tmp_path, server.url)) as source:
         assert _names(source, "Pod") == ALL_PODS
@@ -86,7 +94,9 @@ def test_what_is_forbidden_is_said_with_its_rule(server: ScriptedApiServer, tmp_
     assert lack == f"podgroups.scheduling.k8s.io could not be read. Missing in a ClusterRole: {rule}"
 
 
-def test_with_rights_in_one_namespace_that_is_read(server: ScriptedApiServer, tmp_path: Path) -> None:
+def test_forbidden_cluster_wide_list_falls_back_to_the_namespace(
+    server: ScriptedApiServer, tmp_path: Path
+) -> None:
     server.answer(PODS, "refused/one-kind-403")
     server.answer("/api/v1/namespaces/research/pods", "list/pages-3")
     with open_cluster(kubeconfig=write_kubeconfig(tmp_path, server.url), namespace="research") as source:
@@ -97,7 +107,7 @@ def test_with_rights_in_one_namespace_that_is_read(server: ScriptedApiServer, tm
 
 
 @pytest.mark.parametrize("lists_all", [True, False])
-def test_pods_of_one_namespace_are_all_if_all_were_listed(
+def test_whatif_flags_unread_pods_only_if_cluster_wide_list_was_forbidden(
     server: ScriptedApiServer, tmp_path: Path, sqlite_store: Store, lists_all: bool
 ) -> None:
     server.answer(PODS, "list/pages-3" if lists_all else "refused/one-kind-403")
@@ -109,14 +119,14 @@ def test_pods_of_one_namespace_are_all_if_all_were_listed(
     assert whatif(cluster, lambda _: []).unread_pods is not lists_all
 
 
-def test_what_is_forbidden_for_a_moment_only_is_read(server: ScriptedApiServer, tmp_path: Path) -> None:
+def test_list_is_retried_after_a_transient_403(server: ScriptedApiServer, tmp_path: Path) -> None:
     server.answer(NODES, "refused/one-kind-403", "list/nodes")
     with open_cluster(kubeconfig=write_kubeconfig(tmp_path, server.url)) as source:
         assert _names(source, "Node") == ["n1", "n2"]
     assert source.lacks == []
 
 
-def test_volumes_and_devices_that_are_forbidden_are_one_lack(
+def test_forbidden_volume_and_device_kinds_are_reported_in_one_warning(
     server: ScriptedApiServer, tmp_path: Path
 ) -> None:
     server.forbid(*(kind.plural for kind in CLAIM_KINDS))
@@ -133,10 +143,12 @@ def test_a_user_without_any_right_is_refused(server: ScriptedApiServer, tmp_path
         pass
 
 
-def test_the_role_of_an_earlier_release_is_one_lack(server: ScriptedApiServer, tmp_path: Path) -> None:
+def test_kinds_missing_from_an_older_cluster_role_give_one_warning(
+    server: ScriptedApiServer, tmp_path: Path
+) -> None:
     for kind in BUILT_IN:
         for place in (None, "default"):
-            server.answer(Collection(kind, place).path, made({"message": "forbidden"}, 403))
+            server.answer(Collection(kind, place).path, http_reply({"message": "forbidden"}, 403))
     with open_cluster(kubeconfig=write_kubeconfig(tmp_path, server.url)) as source:
         assert _names(source, "Pod") == ALL_PODS
     (lack,) = source.lacks

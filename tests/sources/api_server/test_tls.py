@@ -16,7 +16,12 @@ from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import BadKubeconfig, ClusterError, CredentialsFailed
 from ganger.sources.api_server.opening import find_access, open_cluster
 from ganger.sources.api_server.tls import tls_context
-from support.api_servers.scripted_api_server import ScriptedApiServer, made, small_cluster, write_kubeconfig
+from support.api_servers.scripted_api_server import (
+    ScriptedApiServer,
+    http_reply,
+    small_cluster,
+    write_kubeconfig,
+)
 
 ALL = 8
 """The objects of the small cluster."""
@@ -47,21 +52,22 @@ def secured(authority: trustme.CA) -> Iterator[ScriptedApiServer]:
         yield server
 
 
-def _read(folder: Path, server: ScriptedApiServer, user: dict[str, Any] | None = None, **cluster: Any) -> int:
-    """How many objects `server` tells of."""
+def _count_objects(
+    folder: Path, server: ScriptedApiServer, user: dict[str, Any] | None = None, **cluster: Any
+) -> int:
     entries = {name.replace("_", "-"): value for name, value in cluster.items()}
     with open_cluster(kubeconfig=write_kubeconfig(folder, server.url, cluster=entries, user=user)) as source:
         return len(list(source.moments))
 
 
-def test_the_authorities_of_this_machine_are_read_once(secured: ScriptedApiServer, tmp_path: Path) -> None:
+def test_tls_context_with_system_cas_is_cached(secured: ScriptedApiServer, tmp_path: Path) -> None:
     cluster = find_access(None, write_kubeconfig(tmp_path, secured.url)).cluster
 
     assert tls_context(cluster, None) is tls_context(cluster, None)
 
 
 @pytest.mark.parametrize("says", ["certificate_authority", "certificate_authority_data", "insecure"])
-def test_a_kubeconfig_says_what_is_trusted(
+def test_ca_file_ca_data_or_insecure_skip_verify_each_allow_connecting(
     secured: ScriptedApiServer, authority: trustme.CA, tmp_path: Path, says: str
 ) -> None:
     authority.cert_pem.write_to_path(tmp_path / "ca.crt")
@@ -70,32 +76,38 @@ def test_a_kubeconfig_says_what_is_trusted(
         "certificate_authority_data": {"certificate_authority_data": _data(authority.cert_pem)},
         "insecure": {"insecure_skip_tls_verify": True},
     }
-    assert _read(tmp_path, secured, **entries[says]) == ALL
+    assert _count_objects(tmp_path, secured, **entries[says]) == ALL
 
 
 def test_an_intermediate_authority_can_be_trusted_alone(authority: trustme.CA, tmp_path: Path) -> None:
     intermediate = authority.create_child_ca()
     with _serving(intermediate.issue_cert("127.0.0.1")).running() as server:
-        assert _read(tmp_path, server, certificate_authority_data=_data(intermediate.cert_pem)) == ALL
+        assert (
+            _count_objects(tmp_path, server, certificate_authority_data=_data(intermediate.cert_pem)) == ALL
+        )
 
 
-def test_a_server_can_have_another_name_than_its_url(authority: trustme.CA, tmp_path: Path) -> None:
+def test_tls_server_name_overrides_the_host_name_that_is_verified(
+    authority: trustme.CA, tmp_path: Path
+) -> None:
     trusted = {"certificate_authority_data": _data(authority.cert_pem)}
     with _serving(authority.issue_cert("kube.example.com")).running() as server:
-        assert _read(tmp_path, server, tls_server_name="kube.example.com", **trusted) == ALL
+        assert _count_objects(tmp_path, server, tls_server_name="kube.example.com", **trusted) == ALL
         with pytest.raises(ClusterError, match="other addresses: set tls-server-name"):
-            _read(tmp_path, server, **trusted)
+            _count_objects(tmp_path, server, **trusted)
         with pytest.raises(ClusterError, match="other names: set tls-server-name"):
-            _read(tmp_path, server, tls_server_name="other.example.com", **trusted)
+            _count_objects(tmp_path, server, tls_server_name="other.example.com", **trusted)
 
 
-def test_a_foreign_certificate_is_refused(secured: ScriptedApiServer, tmp_path: Path) -> None:
+def test_server_certificate_of_an_untrusted_ca_is_rejected(
+    secured: ScriptedApiServer, tmp_path: Path
+) -> None:
     other = _data(trustme.CA().cert_pem)
     with pytest.raises(ClusterError, match="of an authority that the kubeconfig does not trust"):
-        _read(tmp_path, secured, certificate_authority_data=other)
+        _count_objects(tmp_path, secured, certificate_authority_data=other)
 
 
-def test_a_client_shows_its_certificate(authority: trustme.CA, tmp_path: Path) -> None:
+def test_client_certificate_is_presented_for_mutual_tls(authority: trustme.CA, tmp_path: Path) -> None:
     alice = authority.issue_cert("alice.example.com")
     user = {
         "client-certificate-data": _data(*alice.cert_chain_pems),
@@ -103,9 +115,9 @@ def test_a_client_shows_its_certificate(authority: trustme.CA, tmp_path: Path) -
     }
     trusted = {"certificate_authority_data": _data(authority.cert_pem)}
     with _serving(authority.issue_cert("127.0.0.1"), clients_of=authority).running() as server:
-        assert _read(tmp_path, server, user, **trusted) == ALL
+        assert _count_objects(tmp_path, server, user, **trusted) == ALL
         with pytest.raises(ClusterError):
-            _read(tmp_path, server, **trusted)
+            _count_objects(tmp_path, server, **trusted)
 
 
 @pytest.mark.parametrize(
@@ -115,19 +127,19 @@ def test_a_client_shows_its_certificate(authority: trustme.CA, tmp_path: Path) -
         pytest.param({"client-certificate-data": "x", "client-key-data": "x"}, "no base64", id="base64"),
     ],
 )
-def test_a_damaged_certificate_is_told(
+def test_malformed_client_certificate_raises_bad_kubeconfig(
     secured: ScriptedApiServer, tmp_path: Path, user: dict[str, str], text: str
 ) -> None:
     with pytest.raises(BadKubeconfig, match=text):
-        _read(tmp_path, secured, user)
+        _count_objects(tmp_path, secured, user)
 
 
-def test_a_missing_file_is_named(secured: ScriptedApiServer, tmp_path: Path) -> None:
+def test_error_names_the_missing_ca_file(secured: ScriptedApiServer, tmp_path: Path) -> None:
     with pytest.raises(CredentialsFailed, match=r"gone\.crt, which the kubeconfig names: No such file"):
-        _read(tmp_path, secured, certificate_authority="gone.crt")
+        _count_objects(tmp_path, secured, certificate_authority="gone.crt")
 
 
-def test_a_port_that_does_not_speak_tls_is_told(tmp_path: Path) -> None:
+def test_https_url_of_a_plain_http_port_raises_a_tls_error(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         answering = threading.Thread(target=_answer_in_plain_text, args=(listener,))
         answering.start()
@@ -149,7 +161,7 @@ def _answer_in_plain_text(listener: socket.socket) -> None:
 def test_a_review_is_sent_again_if_the_server_has_closed_the_idle_connection(
     secured: ScriptedApiServer, authority: trustme.CA, tmp_path: Path
 ) -> None:
-    secured.answer("/review", made(True)._replace(ends=True))
+    secured.answer("/review", http_reply(True)._replace(ends=True))
     trust = {"certificate-authority-data": _data(authority.cert_pem)}
     access = find_access(kubeconfig=write_kubeconfig(tmp_path, secured.url, cluster=trust))
     with closing(ApiClient(access)) as client:

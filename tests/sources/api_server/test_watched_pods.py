@@ -22,7 +22,7 @@ def _line(change: str, pod: dict[str, Any]) -> bytes:
     return json.dumps({"type": change, "object": versioned}, separators=(",", ":")).encode() + b"\n"
 
 
-def _told_both_ways(lines: Iterable[bytes], keep: Keep = "scheduling") -> list[Payload]:
+def _events_of_both_parsers(lines: Iterable[bytes], keep: Keep = "scheduling") -> list[Payload]:
     fast, plain = Observer(keep=keep), Observer(keep=keep)
     told = []
     for line in lines:
@@ -39,13 +39,13 @@ def _told_both_ways(lines: Iterable[bytes], keep: Keep = "scheduling") -> list[P
 
 
 @pytest.mark.parametrize("keep", ["scheduling", "all"])
-def test_the_events_are_the_same(keep: Keep) -> None:
+def test_fast_and_plain_pod_parsers_yield_the_same_events(keep: Keep) -> None:
     lines = recorded_body("watch/watch-list").splitlines(keepends=True)
-    assert _told_both_ways((line for line in lines if b"BOOKMARK" not in line), keep)
+    assert _events_of_both_parsers((line for line in lines if b"BOOKMARK" not in line), keep)
 
 
-def test_the_verdicts_of_all_recordings_are_the_same() -> None:
-    told = _told_both_ways(
+def test_fast_and_plain_parsers_agree_on_pod_conditions_of_all_recordings() -> None:
+    told = _events_of_both_parsers(
         _line(each["type"], each["object"])
         for path in sorted([*RECORDINGS.glob("*.jsonl"), *FOREIGN.rglob("*.jsonl*")])
         for each in read_changes(path)
@@ -54,7 +54,7 @@ def test_the_verdicts_of_all_recordings_are_the_same() -> None:
     assert {"PodScheduled", "DisruptionTarget"} <= {getattr(each, "condition", "") for each in told}
 
 
-def test_parts_in_bytes_become_canonical_and_lose_what_is_not_kept() -> None:
+def test_fast_parser_yields_canonical_json_without_unread_fields() -> None:
     container = {"name": "c", "ports": [{"name": "hidden", "containerPort": 1}], "resources": {"hidden": 1}}
     spec = {
         "tolerations": [{"operator": "Exists", "key": "k"}],
@@ -64,7 +64,7 @@ def test_parts_in_bytes_become_canonical_and_lose_what_is_not_kept() -> None:
         "initContainers": [container],
         "affinity": None,
     }
-    (added,) = _told_both_ways([_line("ADDED", listed_pod("a/p", spec))])
+    (added,) = _events_of_both_parsers([_line("ADDED", listed_pod("a/p", spec))])
     assert isinstance(added, PodAdded)
     manifest = bytes(added.object)
     assert manifest == canonical_json(json.loads(manifest))
@@ -82,8 +82,8 @@ def test_parts_in_bytes_become_canonical_and_lose_what_is_not_kept() -> None:
     ],
     ids=str,
 )
-def test_parts_in_bytes_are_checked(spec: dict[str, Any]) -> None:
-    (refusal,) = _told_both_ways([_line("ADDED", listed_pod("a/p", spec))])
+def test_fast_parser_reports_invalid_pod_spec_as_not_understood(spec: dict[str, Any]) -> None:
+    (refusal,) = _events_of_both_parsers([_line("ADDED", listed_pod("a/p", spec))])
     assert isinstance(refusal, NotUnderstood)
 
 
@@ -99,6 +99,6 @@ def test_parts_in_bytes_are_checked(spec: dict[str, Any]) -> None:
         pytest.param(b",", b", ", id="spaces"),
     ],
 )
-def test_other_lines_are_left_to_the_plain_way(old: bytes, new: bytes) -> None:
+def test_fast_parser_returns_none_for_unusual_or_invalid_watch_lines(old: bytes, new: bytes) -> None:
     assert parse_pod_watch_line(LINE) is not None
     assert parse_pod_watch_line(LINE.replace(old, new)) is None

@@ -110,7 +110,7 @@ class Settled(NamedTuple):
     version: int
 
 
-def settled(log: Path) -> Iterator[Settled]:
+def settled_moments(log: Path) -> Iterator[Settled]:
     """The moments in `log` that can be found in a watch, too: before writes that overlap with no others."""
     lines = [msgspec.json.decode(line) for line in log.read_bytes().splitlines()]
     lines.sort(key=lambda line: line["requestReceivedTimestamp"])
@@ -136,10 +136,10 @@ def _watched(path: Path) -> Iterator[tuple[int, Observation]]:
 
 
 @pytest.mark.parametrize("path", LOGS, ids=_name)
-def test_a_log_says_what_the_watch_says_at_every_moment(path: Path) -> None:
+def test_audit_log_and_watch_give_the_same_state_at_each_settled_moment(path: Path) -> None:
     times, by_log = views(_audited(path.read_bytes().splitlines()))
     versions, by_watch = views(_watched(watch_beside(path)))
-    moments = list(settled(path))
+    moments = list(settled_moments(path))
     assert len(moments) > 3
     for moment in moments:
         assert by_log[bisect_left(times, moment.at)] == by_watch[bisect_left(versions, moment.version)]
@@ -156,7 +156,7 @@ def imported(store: Store, name: str, path: Path) -> Cluster:
 
 @pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("path", [path for path in (*LOGS, *CLOUDS) if path not in GKE], ids=_name)
-def test_history_and_why_answer_as_for_the_watch(sqlite_store: Store, path: Path) -> None:
+def test_history_and_why_agree_between_audit_log_and_watch(sqlite_store: Store, path: Path) -> None:
     """In the same order but for bindings of one gang, which are made at once. One change has no request of
     its own: the API server's to a Pod that it is about to delete."""
     by_log, by_watch = (
@@ -179,7 +179,7 @@ def test_history_and_why_answer_as_for_the_watch(sqlite_store: Store, path: Path
 
 
 @pytest.mark.parametrize("second", [10, 11, 15, 21])
-def test_why_answers_for_past_times_as_for_the_watch(sqlite_store: Store, second: int) -> None:
+def test_why_at_past_times_agrees_between_audit_log_and_watch(sqlite_store: Store, second: int) -> None:
     path = FOLDER / "managed" / "gang-lacks-gpus.audit.jsonl"
     by_log, by_watch = (
         imported(sqlite_store, "log", path),
@@ -218,7 +218,7 @@ def _created(cluster: Cluster) -> Iterator[tuple[Kind, str]]:
 
 
 @pytest.mark.parametrize("path", GKE, ids=_name)
-def test_what_gke_leaves_out_is_said_and_nothing_else_is_missing(path: Path) -> None:
+def test_gke_log_lacks_only_status_updates_and_warns_about_them(path: Path) -> None:
     with open_audit_log(path.read_bytes().splitlines(), path.name) as log:
         assert [sentence for sentence in log.lacks if "existed before" not in sentence] == [NO_STATUS]
         (*_, by_log) = views((at, seen) for at, _, seen in log.observations)[1]
@@ -231,7 +231,7 @@ def test_what_gke_leaves_out_is_said_and_nothing_else_is_missing(path: Path) -> 
 
 
 @given(st.sampled_from(LOGS), st.data())
-def test_a_part_of_a_log_in_any_order_says_nothing_wrong(path: Path, data: st.DataObject) -> None:
+def test_shuffled_subset_of_audit_log_never_contradicts_the_full_log(path: Path, data: st.DataObject) -> None:
     """Pods that it knows are those of the cluster, on their nodes, as far as it knows them."""
     lines = path.read_bytes().splitlines()
     some = data.draw(st.lists(st.sampled_from(lines), min_size=1, unique=True))
@@ -252,7 +252,7 @@ def _changes(lines: list[bytes]) -> list[tuple[int, Observation]]:
 
 @pytest.mark.parametrize("end", [b"\r", b"\r\n"])
 @pytest.mark.parametrize("stream", ["audit", "watch"])
-def test_line_ends_do_not_matter(tmp_path: Path, stream: str, end: bytes) -> None:
+def test_cr_and_crlf_line_endings_parse_like_lf(tmp_path: Path, stream: str, end: bytes) -> None:
     watched = b'{"type":"ADDED","object":{"kind":"Node","metadata":{"name":"n%d"}}}\n'
     clean = LOGS[0].read_bytes() if stream == "audit" else watched % 1 + watched % 2
 

@@ -94,7 +94,7 @@ def _text(change: str, body: Mapping[str, Any]) -> str:
         pytest.param({"objectRef": None}, id="about no object"),
     ],
 )
-def test_requests_that_changed_nothing(changed: Line) -> None:
+def test_failed_dry_run_read_and_incomplete_requests_are_ignored(changed: Line) -> None:
     nothing = {**created("b"), **changed}
     assert read(created(), nothing)[0] == ["MODIFIED a"]
     assert is_audit_log([_lines([nothing])])
@@ -102,19 +102,19 @@ def test_requests_that_changed_nothing(changed: Line) -> None:
         read(nothing)
 
 
-def test_a_dry_run_has_no_version_and_one_without_effect_an_old_one() -> None:
+def test_response_with_empty_or_unchanged_resource_version_is_ignored() -> None:
     first = created()
     dry = line("create", "pods/default/b", answer=stored(pod("b"), resourceVersion=""))
     again = line("patch", "pods/default/a", after=1, answer=first["responseObject"])
     assert read(first, dry, again)[0] == ["MODIFIED a"]
 
 
-def test_what_is_not_known_can_be_bound_and_deleted() -> None:
+def test_binding_or_deleting_an_unknown_object_yields_no_observation() -> None:
     bound = line("create", "pods/default/a/binding", sent=ON_N1)
     assert read(bound, line("delete", "pods/default/a"), line("delete", "nodes//n1"))[0] == []
 
 
-def test_a_pod_is_followed_through_requests_without_answers() -> None:
+def test_pod_node_and_phase_are_tracked_from_request_bodies_alone() -> None:
     running = line("patch", "pods/default/a/status", after=2, sent={"status": {"phase": "Running"}})
     put = line("update", "pods/default/a/status", after=3, sent=pod("a") | {"status": {"phase": "Succeeded"}})
     found, _ = read(created(), line("create", "pods/default/a/binding", after=1, sent=ON_N1), running, put)
@@ -126,7 +126,7 @@ def test_a_pod_is_followed_through_requests_without_answers() -> None:
     ]
 
 
-def test_clocks_of_api_servers_differ() -> None:
+def test_requests_reordered_by_api_server_clock_skew_give_correct_history() -> None:
     binding = {**ON_N1, "metadata": {"uid": "uid-of-a"}}
     early = line("create", "pods/default/a/binding", after=-0.01, sent=binding)
     other = line("create", "pods/default/a/binding", after=-1, sent={**binding, "metadata": {"uid": "older"}})
@@ -139,7 +139,7 @@ def test_clocks_of_api_servers_differ() -> None:
     ]
 
 
-def test_a_pod_on_a_node_is_gone_when_its_kubelet_says_so() -> None:
+def test_evicted_bound_pod_is_deleted_only_by_its_kubelets_delete() -> None:
     here, there = created("here"), created("there", node="n1")
     evicted = [line("create", f"pods/default/{name}/eviction", after=1) for name in ("here", "there")]
     kubelet = line("delete", "pods/default/there", after=2, user={"username": "system:node:n1"})
@@ -147,7 +147,7 @@ def test_a_pod_on_a_node_is_gone_when_its_kubelet_says_so() -> None:
     assert found == ["MODIFIED here", "MODIFIED there on n1", "DELETED here", "DELETED there on n1"]
 
 
-def test_an_object_with_a_finalizer_is_gone_when_that_is() -> None:
+def test_object_is_deleted_only_when_its_finalizer_is_removed() -> None:
     place, gang = "podgroups.scheduling.k8s.io/default/g", group("g", 2)
     deletion = {"deletionTimestamp": "2026-12-17T08:00:01Z"}
     found, _ = read(
@@ -166,12 +166,12 @@ def test_an_object_with_a_finalizer_is_gone_when_that_is() -> None:
         pytest.param({"requestURI": "/pods?labelSelector=x"}, [], id="some, but not known which"),
     ],
 )
-def test_many_are_deleted_at_once(fields: Line, gone: list[str]) -> None:
+def test_deletecollection_deletes_only_objects_known_to_be_affected(fields: Line, gone: list[str]) -> None:
     found, _ = read(created("a"), created("b"), line("deletecollection", "pods/default/", after=1, **fields))
     assert found == ["MODIFIED a", "MODIFIED b", *gone]
 
 
-def test_what_cannot_be_read_is_passed_on() -> None:
+def test_malformed_object_is_still_yielded_as_an_observation() -> None:
     bad = stored(pod("a")) | {"spec": {"priority": "high"}}
     assert read(line("create", "pods/default/a", answer=bad))[0] == ["MODIFIED a"]
     assert read(line("create", "pods/default/a", answer=stored(pod("a"), uid=1)))[0] == ["MODIFIED a"]
@@ -226,19 +226,21 @@ AS_REQUESTED = (
         ),
     ],
 )
-def test_what_a_log_lacks_is_said(lines: list[Line], expected: list[str]) -> None:
+def test_each_kind_of_missing_data_in_audit_log_gets_a_warning(
+    lines: list[Line], expected: list[str]
+) -> None:
     assert read(line("create", "nodes//n0", answer=stored(node("n0"))), STATUS, *lines)[1] == (
         FIRST,
         *expected,
     )
 
 
-def test_without_nodes_nothing_can_be_judged() -> None:
+def test_audit_log_without_nodes_warns_that_a_node_file_is_needed() -> None:
     found = "no Node is described in this log: to check what fits, give a file with the Nodes, too"
     assert read(created(), STATUS)[1] == (FIRST, found)
 
 
-def test_a_gang_of_others_is_known_by_name() -> None:
+def test_volcano_pod_group_logged_without_body_is_observed_by_name() -> None:
     found, _ = read(line("create", "podgroups.scheduling.volcano.sh/default/g"))
     assert found == ["MODIFIED g"]
 
@@ -314,7 +316,7 @@ TWO = [created("a"), created("b")]
     ],
 )
 @pytest.mark.parametrize("name", ["log", "log.zst"])
-def test_a_log_is_known_by_its_content_in_whatever_wraps_it(
+def test_audit_log_is_detected_in_each_cloud_wrapper_and_compression(
     tmp_path: Path, content: bytes, name: str
 ) -> None:
     with open_archive(tmp_path / name, "w") as file:
@@ -326,7 +328,7 @@ def test_a_log_is_known_by_its_content_in_whatever_wraps_it(
     assert tally.read == {"Pod": 2}
 
 
-def test_an_object_that_mentions_a_log_is_none() -> None:
+def test_pod_with_audit_event_in_annotation_is_not_detected_as_audit_log() -> None:
     mentions = pod("a") | {"metadata": {"name": "a", "annotations": {"x": _text_of(TWO[0])}}}
     assert not is_audit_log(
         [_lines([mentions]), _lines([{"kind": "List", "apiVersion": "v1", "items": [mentions]}])]
@@ -339,7 +341,7 @@ def test_a_log_of_two_clusters_is_refused() -> None:
 
 
 @pytest.mark.parametrize("most", [1, 300, 1 << 20])
-def test_requests_come_by_time_however_many_are_held(most: int) -> None:
+def test_requests_are_sorted_by_time_for_any_buffer_size(most: int) -> None:
     times = [5, 3, 9, 3, 1, 7, 2, 8]
     with RequestsByTime(most) as requests:
         for number, at in enumerate(times):
@@ -370,11 +372,13 @@ BODY = {"a": 1, "b": {"c": 2}, "conditions": [{"type": "x", "status": "False"}],
         ),
     ],
 )
-def test_patches(patch: dict[str, Any], expected: dict[str, Any]) -> None:
+def test_patched_merges_fields_replaces_lists_and_merges_conditions_by_type(
+    patch: dict[str, Any], expected: dict[str, Any]
+) -> None:
     assert apply_strategic_merge(BODY, patch) == BODY | expected
 
 
-def test_null_removes_a_field() -> None:
+def test_null_in_a_patch_removes_the_field() -> None:
     assert apply_strategic_merge(BODY, {"a": None}) == {
         key: value for key, value in BODY.items() if key != "a"
     }
@@ -410,7 +414,7 @@ def test_an_entry_that_the_api_server_truncated_is_counted() -> None:
     assert read(created(), cut)[1][-1] == "1 line of this log was cut"
 
 
-def test_none_in_a_table_of_azure_is_an_empty_cell() -> None:
+def test_string_none_in_azure_table_row_is_read_as_an_empty_cell() -> None:
     row = {
         "AuditId": "1",
         "Annotations": "None",

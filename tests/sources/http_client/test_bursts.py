@@ -5,7 +5,7 @@ import socket
 from ganger.sources.http_client.bursts import BurstReader
 
 
-def test_it_pauses_only_when_it_has_read_all_and_holds_nothing_back() -> None:
+def test_reader_pauses_only_after_draining_stream_and_withholds_no_data() -> None:
     server, client = socket.socketpair()
     client.settimeout(5)
     stream = client.makefile("rb")

@@ -9,7 +9,7 @@ from ganger.sources.api_server.errors import BadKubeconfig, Unreachable
 from ganger.sources.api_server.opening import open_cluster
 from ganger.sources.api_server.proxies import proxy_for
 from support.api_servers.mock_proxy import proxy
-from support.api_servers.scripted_api_server import ScriptedApiServer, trusting, write_kubeconfig
+from support.api_servers.scripted_api_server import ScriptedApiServer, ca_entry, write_kubeconfig
 
 PROXY = {"HTTPS_PROXY": "http://proxy:3128", "http_proxy": "plain:80"}
 
@@ -31,12 +31,14 @@ PROXY = {"HTTPS_PROXY": "http://proxy:3128", "http_proxy": "plain:80"}
         pytest.param("https://localhost:6443", None, "", None, id="this machine by name"),
     ],
 )
-def test_which_proxy_is_used(server: str, given: str | None, no_proxy: str, expected: str | None) -> None:
+def test_proxy_is_chosen_by_proxy_url_environment_and_no_proxy(
+    server: str, given: str | None, no_proxy: str, expected: str | None
+) -> None:
     found = proxy_for(urlsplit(server), given, {**PROXY, "NO_PROXY": no_proxy})
     assert (found and found.geturl()) == expected
 
 
-def test_a_proxy_of_another_kind_is_refused() -> None:
+def test_proxy_url_with_unsupported_scheme_is_rejected() -> None:
     with pytest.raises(BadKubeconfig, match="give an http://, https:// or socks5:// URL"):
         proxy_for(urlsplit("https://a"), "ftp://b", {})
 
@@ -48,7 +50,7 @@ def test_a_cluster_is_read_through_a_proxy(
 ) -> None:
     server = request.getfixturevalue(which)
     with proxy(scheme, server.port, login="u:p/ő") as running:
-        cluster = {"proxy-url": f"{scheme}://u:p%2F%C5%91@{running.address}", **trusting()}
+        cluster = {"proxy-url": f"{scheme}://u:p%2F%C5%91@{running.address}", **ca_entry()}
         with open_cluster(kubeconfig=write_kubeconfig(tmp_path, server.url, cluster=cluster)) as source:
             assert len(list(source.moments)) == 8
     assert running.asked == [f"127.0.0.1:{server.port}"]
@@ -65,11 +67,11 @@ def test_a_cluster_is_read_through_a_proxy(
         ("socks5", True, "does not accept the user and password"),
     ],
 )
-def test_a_proxy_that_fails_is_named(
+def test_proxy_failure_error_names_the_proxy_and_masks_its_password(
     tls_server: ScriptedApiServer, tmp_path: Path, scheme: str, trusts: bool, reason: str
 ) -> None:
     with proxy(scheme, tls_server.port) as running:
-        cluster = {"proxy-url": f"{scheme}://u:wrong@{running.address}", **(trusting() if trusts else {})}
+        cluster = {"proxy-url": f"{scheme}://u:wrong@{running.address}", **(ca_entry() if trusts else {})}
         opened = open_cluster(kubeconfig=write_kubeconfig(tmp_path, tls_server.url, cluster=cluster))
         with (
             pytest.raises(Unreachable, match=rf"the proxy {scheme}://u:\*+@{running.address}: .*{reason}"),
@@ -78,7 +80,9 @@ def test_a_proxy_that_fails_is_named(
             pass
 
 
-def test_a_proxy_is_not_blamed_for_the_server(tls_server: ScriptedApiServer, tmp_path: Path) -> None:
+def test_untrusted_certificate_behind_proxy_is_attributed_to_the_server(
+    tls_server: ScriptedApiServer, tmp_path: Path
+) -> None:
     with proxy("http", tls_server.port) as running:
         cluster = {"proxy-url": f"http://u:p@{running.address}"}
         opened = open_cluster(kubeconfig=write_kubeconfig(tmp_path, tls_server.url, cluster=cluster))

@@ -16,16 +16,16 @@ from support.api_servers.scripted_api_server import (
     Reply,
     Request,
     ScriptedApiServer,
-    made,
+    ca_entry,
+    http_reply,
     serving_tls,
-    trusting,
 )
 
 TOKEN = [("Authorization", "Bearer t")]
 
 
 def _tls() -> ssl.SSLContext:
-    return ssl.create_default_context(cadata=b64decode(trusting()["certificate-authority-data"]).decode())
+    return ssl.create_default_context(cadata=b64decode(ca_entry()["certificate-authority-data"]).decode())
 
 
 @contextmanager
@@ -39,8 +39,8 @@ def _ask(transport: Transport, method: str = "GET", body: bytes | None = None) -
     return read_body(transport.request(method, "/a", TOKEN, body, patience_s=10))
 
 
-def _to(location: str, status: int = 307) -> Reply:
-    return made(b"moved", f"{status} Moved", Location=location)
+def _redirect_to(location: str, status: int = 307) -> Reply:
+    return http_reply(b"moved", f"{status} Moved", Location=location)
 
 
 @pytest.mark.parametrize(
@@ -49,7 +49,7 @@ def _to(location: str, status: int = 307) -> Reply:
 def test_a_redirect_on_the_same_host_is_followed(
     tls_server: ScriptedApiServer, method: str, status: int
 ) -> None:
-    tls_server.answer("/a", _to("b?by=a@b", status)).answer("/b", made(b"here"))
+    tls_server.answer("/a", _redirect_to("b?by=a@b", status)).answer("/b", http_reply(b"here"))
     with _transport(tls_server.url) as transport:
         assert _ask(transport, method, b"{}") == b"here"
     last = tls_server.requests[-1]
@@ -57,9 +57,15 @@ def test_a_redirect_on_the_same_host_is_followed(
 
 
 @pytest.mark.parametrize("secured", [True, False])
-def test_a_token_follows_to_another_port_only_over_tls(server: ScriptedApiServer, secured: bool) -> None:
-    with ScriptedApiServer(serving_tls() if secured else None).answer("/b", made(b"here")).running() as other:
-        server.answer("/a", _to(f"{other.url}/b"))
+def test_redirect_to_another_port_forwards_the_token_only_over_tls(
+    server: ScriptedApiServer, secured: bool
+) -> None:
+    with (
+        ScriptedApiServer(serving_tls() if secured else None)
+        .answer("/b", http_reply(b"here"))
+        .running() as other
+    ):
+        server.answer("/a", _redirect_to(f"{other.url}/b"))
         with _transport(server.url) as transport:
             assert _ask(transport) == b"here"
     assert ("authorization" in other.requests[0].headers) == secured
@@ -77,7 +83,7 @@ def test_a_token_follows_to_another_port_only_over_tls(server: ScriptedApiServer
         ("GET", "ftp://127.0.0.1:{port}", 307, "something else than a URL"),
     ],
 )
-def test_other_redirects_are_refused(
+def test_cross_host_downgrading_looping_or_invalid_redirects_are_refused(
     tls_server: ScriptedApiServer,
     server: ScriptedApiServer,
     method: str,
@@ -85,19 +91,19 @@ def test_other_redirects_are_refused(
     status: int,
     told: str,
 ) -> None:
-    tls_server.answer("/a", _to(location.format(port=server.port), status))
+    tls_server.answer("/a", _redirect_to(location.format(port=server.port), status))
     with _transport(tls_server.url) as transport, pytest.raises(NoRoute, match=told) as raised:
         _ask(transport, method)
     assert "SECRET" not in str(raised.value)
     assert server.requests == tls_server.asked("/b") == []
 
 
-def test_threads_share_a_pool(tls_server: ScriptedApiServer) -> None:
+def test_concurrent_threads_reuse_a_bounded_connection_pool(tls_server: ScriptedApiServer) -> None:
     together = Barrier(16, timeout=30)
 
     def answer(request: Request) -> Reply:
         together.wait()
-        return made(request.body)
+        return http_reply(request.body)
 
     tls_server.answer("/a", answer)
     bodies = [b"%d" % number for number in range(48)]
@@ -110,8 +116,8 @@ def test_threads_share_a_pool(tls_server: ScriptedApiServer) -> None:
     assert len(counting.asked) == 16
 
 
-def test_a_write_is_not_sent_twice(server: ScriptedApiServer) -> None:
-    server.answer("/a", made(b""), Reply(b"", ends=True), made(b""))
+def test_delete_is_not_retried_when_connection_closes_without_response(server: ScriptedApiServer) -> None:
+    server.answer("/a", http_reply(b""), Reply(b"", ends=True), http_reply(b""))
     with _transport(server.url) as transport:
         _ask(transport)
         with pytest.raises(NoAnswer):
@@ -121,7 +127,7 @@ def test_a_write_is_not_sent_twice(server: ScriptedApiServer) -> None:
 
 @pytest.mark.parametrize("scheme", [None, "http", "https", "socks5"])
 @pytest.mark.parametrize("connection", [b"keep-alive", b"close"])
-def test_another_thread_ends_a_stream(
+def test_abort_from_another_thread_ends_stream_and_blocks_new_requests(
     tls_server: ScriptedApiServer, scheme: str | None, connection: bytes
 ) -> None:
     head = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nConnection: %s\r\n\r\n" % connection

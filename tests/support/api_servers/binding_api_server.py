@@ -9,7 +9,7 @@ from support.api_servers.changing_api_server import ChangingApiServer, _Handler
 class BindingApiServer(ChangingApiServer):
     def __init__(self):
         super().__init__()
-        self.RequestHandlerClass = _Writes
+        self.RequestHandlerClass = _WriteHandler
         self.missing_rights = set()
         self.takes_bindings = True
         """Otherwise it is too busy for them, but not for their dry runs."""
@@ -58,7 +58,7 @@ class BindingApiServer(ChangingApiServer):
         return 200, self.lease
 
 
-class _Writes(_Handler):
+class _WriteHandler(_Handler):
     def do_GET(self):  # noqa: N802
         if "/leases/" in self.path or "/pods/" in self.path:
             self.do_POST()

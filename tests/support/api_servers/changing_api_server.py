@@ -83,11 +83,11 @@ class ChangingApiServer(ThreadingHTTPServer):
         key = kind.key_of(metadata.get("namespace"), metadata["name"])
         before = self.objects(kind).get(key)
         metadata["uid"] = before["metadata"]["uid"] if before else f"uid-{next(self._uids)}"
-        self._add(kind, key, "MODIFIED" if before else "ADDED", {**manifest, "metadata": metadata})
+        self._add_revision(kind, key, "MODIFIED" if before else "ADDED", {**manifest, "metadata": metadata})
 
     def delete(self, kind: Kind, key: str) -> None:
         """Delete an object at once."""
-        self._add(kind, key, "DELETED", self.objects(kind)[key])
+        self._add_revision(kind, key, "DELETED", self.objects(kind)[key])
 
     def compact(self) -> None:
         """Forget the changes up to now."""
@@ -102,7 +102,7 @@ class ChangingApiServer(ThreadingHTTPServer):
             self.connections.clear()
             self.changed.notify_all()
 
-    def _add(self, kind: Kind, key: str, change: str, manifest: Manifest) -> None:
+    def _add_revision(self, kind: Kind, key: str, change: str, manifest: Manifest) -> None:
         with self.changed:
             metadata = {**manifest["metadata"], "resourceVersion": str(len(self.history) + 1)}
             self.history.append(Revision(kind, key, change, {**manifest, "metadata": metadata}))
@@ -132,7 +132,13 @@ class _Handler(BaseHTTPRequestHandler):
         if plural in ("api", "apis"):
             self._answer(
                 200,
-                {"items": [_served(each) for each in server.kinds if bool(each.group) == (plural == "apis")]},
+                {
+                    "items": [
+                        _discovery_entry(each)
+                        for each in server.kinds
+                        if bool(each.group) == (plural == "apis")
+                    ]
+                },
             )
         elif url.path == "/version" and server.version is not None:
             self._answer(200, server.version)
@@ -198,7 +204,7 @@ def _bookmark(version: int, annotations: dict[str, str] | None = None) -> Manife
     return {"type": "BOOKMARK", "object": {"metadata": metadata}}
 
 
-def _served(kind: Kind) -> Manifest:
+def _discovery_entry(kind: Kind) -> Manifest:
     resource = {
         "resource": kind.plural,
         "responseKind": {"kind": kind.name},

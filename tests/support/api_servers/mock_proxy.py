@@ -29,7 +29,7 @@ def proxy(scheme: str, port: int, *, login: str = "u:p") -> Iterator[RunningProx
     """A proxy of the kind `scheme` that leads to `port`, for those that know `login`."""
     asked: list[str] = []
     tls = serving_tls() if scheme == "https" else None
-    take = _by_socks if scheme.startswith("socks") else _by_http
+    take = _socks_handshake if scheme.startswith("socks") else _http_handshake
 
     def serve(client: socket.socket, *_: object) -> None:
         client.settimeout(10)
@@ -48,8 +48,8 @@ def proxy(scheme: str, port: int, *, login: str = "u:p") -> Iterator[RunningProx
             listener.shutdown()
 
 
-def _by_http(client: socket.socket, login: bytes) -> tuple[str, bytes] | None:
-    """What is asked for, and the bytes to pass on; None if it is refused."""
+def _http_handshake(client: socket.socket, login: bytes) -> tuple[str, bytes] | None:
+    """Return the requested `host:port` and the bytes to pass on; None if the login is refused."""
     head = b""
     while not head.endswith(b"\r\n\r\n") and (byte := client.recv(1)):
         head += byte
@@ -63,7 +63,7 @@ def _by_http(client: socket.socket, login: bytes) -> tuple[str, bytes] | None:
     return target, b""
 
 
-def _by_socks(client: socket.socket, login: bytes) -> tuple[str, bytes] | None:
+def _socks_handshake(client: socket.socket, login: bytes) -> tuple[str, bytes] | None:
     assert client.recv(4) == b"\x05\x02\x00\x02"
     client.sendall(b"\x05\x02")
     if client.recv(600) != b"\x01" + b"".join(bytes([len(each)]) + each for each in login.split(b":")):

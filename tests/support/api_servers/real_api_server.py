@@ -69,7 +69,7 @@ def _free_port() -> int:
 
 
 @contextmanager
-def running(folder: Path, program: str, **options: object) -> Iterator[subprocess.Popen[bytes]]:
+def run_program(folder: Path, program: str, **options: object) -> Iterator[subprocess.Popen[bytes]]:
     """A program of the control plane, with its log in `folder`."""
     words = [f"--{name.replace('_', '-')}={value}" for name, value in options.items()]
     with (folder / f"{program}.log").open("wb") as log:
@@ -92,20 +92,20 @@ def real_api_server(
     so a new Node has the taint `not-ready` until a test removes it.
     """
     with (
-        bare_api_server(folder, has_accounts=makes_accounts(controllers)) as server,
-        running_beside(server, folder, controllers=controllers, scheduler=scheduler),
+        bare_api_server(folder, has_accounts=creates_accounts(controllers)) as server,
+        run_components(server, folder, controllers=controllers, scheduler=scheduler),
     ):
         yield server
 
 
-def makes_accounts(controllers: str) -> bool:
+def creates_accounts(controllers: str) -> bool:
     return not {"*", "serviceaccount"}.isdisjoint(controllers.split(","))
 
 
 @contextmanager
 def bare_api_server(folder: Path, *, has_accounts: bool) -> Iterator[RealApiServer]:
     """etcd and kube-apiserver alone."""
-    gates = _gates()
+    gates = _feature_gates()
     authority = trustme.CA()
     certificate = authority.issue_cert("127.0.0.1")
     authority.cert_pem.write_to_path(folder / "ca.crt")
@@ -115,7 +115,7 @@ def bare_api_server(folder: Path, *, has_accounts: bool) -> Iterator[RealApiServ
     peers = f"http://127.0.0.1:{_free_port()}"
     with ExitStack() as stack:
         stack.enter_context(
-            running(
+            run_program(
                 folder,
                 "etcd",
                 advertise_client_urls=etcd,
@@ -128,7 +128,7 @@ def bare_api_server(folder: Path, *, has_accounts: bool) -> Iterator[RealApiServ
             )
         )
         stack.enter_context(
-            running(
+            run_program(
                 folder,
                 "kube-apiserver",
                 advertise_address="127.0.0.1",
@@ -155,7 +155,7 @@ def bare_api_server(folder: Path, *, has_accounts: bool) -> Iterator[RealApiServ
             base_url=url,
             headers={"Authorization": "Bearer admin"},
             timeout=TIMEOUT_S,
-            verify=_trusting(folder / "ca.crt"),
+            verify=_tls_context(folder / "ca.crt"),
         )
         with client:
             wait_until(lambda: _is_ready(client), "kube-apiserver is ready")
@@ -163,23 +163,28 @@ def bare_api_server(folder: Path, *, has_accounts: bool) -> Iterator[RealApiServ
 
 
 @contextmanager
-def running_beside(
+def run_components(
     server: RealApiServer, folder: Path, *, controllers: str, scheduler: bool
 ) -> Iterator[None]:
     """kube-controller-manager and kube-scheduler, as far as they are wanted. Writes `admin.kubeconfig`."""
-    common = {"kubeconfig": _kubeconfig(folder, server), "leader_elect": False, "secure_port": 0, **_gates()}
+    common = {
+        "kubeconfig": _write_kubeconfig(folder, server),
+        "leader_elect": False,
+        "secure_port": 0,
+        **_feature_gates(),
+    }
     with ExitStack() as stack:
         if controllers:
             fast = {"kube_api_qps": 1000, "kube_api_burst": 1000}
             stack.enter_context(
-                running(folder, "kube-controller-manager", controllers=controllers, **fast, **common)
+                run_program(folder, "kube-controller-manager", controllers=controllers, **fast, **common)
             )
         if scheduler:
-            stack.enter_context(running(folder, "kube-scheduler", **common))
+            stack.enter_context(run_program(folder, "kube-scheduler", **common))
         yield
 
 
-def _gates() -> dict[str, str]:
+def _feature_gates() -> dict[str, str]:
     return {"feature_gates": "GenericWorkload=true"} if _minor_version() >= POD_GROUPS_SINCE else {}
 
 
@@ -189,7 +194,7 @@ def _minor_version() -> int:
     return int(re.findall(r"v1\.(\d+)", printed)[0])
 
 
-def _kubeconfig(folder: Path, server: RealApiServer) -> Path:
+def _write_kubeconfig(folder: Path, server: RealApiServer) -> Path:
     config = {
         "clusters": [{"name": "real", "cluster": {"server": server.url, **server.cluster}}],
         "users": [{"name": "admin", "user": {"token": "admin"}}],
@@ -200,15 +205,15 @@ def _kubeconfig(folder: Path, server: RealApiServer) -> Path:
     return folder / "admin.kubeconfig"
 
 
-def wait_until(holds: Callable[[], object], what: str) -> None:
+def wait_until(condition: Callable[[], object], what: str) -> None:
     """Wait for a program of the control plane."""
     until = time.monotonic() + TIMEOUT_S
-    while not holds():
+    while not condition():
         assert time.monotonic() < until, f"timed out before {what}; the logs are beside ca.crt"
         time.sleep(0.05)
 
 
-def _trusting(authority: Path) -> ssl.SSLContext:
+def _tls_context(authority: Path) -> ssl.SSLContext:
     context = ssl.create_default_context(cafile=authority)
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     return context

@@ -29,7 +29,7 @@ RECORDINGS = TESTS / "sources" / "http"
 
 
 class Reply(NamedTuple):
-    """What is sent as it stands. With `ends`, the connection is closed after it."""
+    """Bytes that are sent unchanged. With `ends`, the connection is closed after them."""
 
     content: bytes
     ends: bool = False
@@ -55,36 +55,36 @@ def recordings() -> list[str]:
     return sorted(file.relative_to(RECORDINGS).with_suffix("").as_posix() for file in files)
 
 
-def _lines(name: str) -> list[dict[str, Any]]:
+def _read_recording(name: str) -> list[dict[str, Any]]:
     text = (RECORDINGS / f"{name}.jsonl").read_text(encoding="utf-8")
     return [json.loads(line) for line in text.splitlines()]
 
 
 def recorded_request(name: str) -> str:
-    """What was asked for: `GET /api/v1/pods?limit=2 HTTP/1.1`."""
-    request: str = _lines(name)[0]["request"]
+    """Return the request line, such as `GET /api/v1/pods?limit=2 HTTP/1.1`."""
+    request: str = _read_recording(name)[0]["request"]
     return request
 
 
 def recorded_body(name: str) -> bytes:
-    """What was answered, without the head, chunks and compression."""
-    body = b"".join(map(_data, _lines(name)))
+    """Return the response body, without chunking and compression."""
+    body = b"".join(map(_decode_data, _read_recording(name)))
     return gzip.decompress(body) if body.startswith(b"\x1f\x8b") else body
 
 
-def _data(line: Mapping[str, Any]) -> bytes:
+def _decode_data(line: Mapping[str, Any]) -> bytes:
     return b64decode(line["base64"]) if "base64" in line else line.get("data", "").encode()
 
 
 def recorded(name: str) -> Reply:
     """The answer in the recording `name`."""
     content, chunked = b"", False
-    for line in _lines(name):
+    for line in _read_recording(name):
         if "status" in line:
             chunked = ["Transfer-Encoding", "chunked"] in line["headers"]
             head = [line["status"], *(f"{key}: {value}" for key, value in line["headers"])]
             content += "\r\n".join([*head, "", ""]).encode()
-        elif data := _data(line):
+        elif data := _decode_data(line):
             if not chunked:
                 content += data
             elif "of" in line:
@@ -97,8 +97,8 @@ def recorded(name: str) -> Reply:
     raise AssertionError(f"{name} has no end")
 
 
-def made(body: Any, status: str = "200 OK", **headers: str) -> Reply:
-    """An answer that no recording has; `headers` with `_` for `-`."""
+def http_reply(body: Any, status: str = "200 OK", **headers: str) -> Reply:
+    """Build a reply that no recording has. In `headers`, `_` stands for `-`."""
     content = body if isinstance(body, bytes) else json.dumps(body).encode()
     head = [f"HTTP/1.1 {status}", f"Content-Length: {len(content)}"]
     head += [f"{name.replace('_', '-')}: {value}" for name, value in headers.items()]
@@ -109,7 +109,7 @@ Answer = Reply | Silence | Callable[[Request], Reply]
 
 
 class ScriptedApiServer:
-    """Answers each path with what `answer` was told, in that order; the last answer is given again."""
+    """Answers each path with the replies given to `answer`, in order. The last one is repeated."""
 
     def __init__(self, tls: ssl.SSLContext | None = None) -> None:
         self.requests: list[Request] = []
@@ -164,7 +164,7 @@ class ScriptedApiServer:
             if self._tls is not None:
                 connection = self._tls.wrap_socket(connection, server_side=True)
             with connection, connection.makefile("rb") as lines:
-                while (request := _request(lines)) is not None:
+                while (request := _read_request(lines)) is not None:
                     self.requests.append(request)
                     reply = self._reply_to(request)
                     if isinstance(reply, Silence):
@@ -182,7 +182,7 @@ class ScriptedApiServer:
         return reply(request) if callable(reply) else reply
 
 
-def _request(lines: BinaryIO) -> Request | None:
+def _read_request(lines: BinaryIO) -> Request | None:
     """The next request of a connection; None at its end, or if it is not HTTP."""
     head = []
     for line in lines:
@@ -203,13 +203,13 @@ def _authority() -> trustme.CA:
 
 
 def serving_tls(*names: str) -> ssl.SSLContext:
-    """TLS for a server with `names`, or for 127.0.0.1, which a cluster with `trusting()` accepts."""
+    """TLS for a server with `names`, or for 127.0.0.1, which a cluster with `ca_entry()` accepts."""
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     _authority().issue_cert(*names or ["127.0.0.1"]).configure_cert(context)
     return context
 
 
-def trusting() -> dict[str, str]:
+def ca_entry() -> dict[str, str]:
     """The entry of a kubeconfig's cluster that trusts `serving_tls`."""
     return {"certificate-authority-data": b64encode(_authority().cert_pem.bytes()).decode()}
 

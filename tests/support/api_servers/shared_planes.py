@@ -19,8 +19,8 @@ from support.api_servers.real_api_server import (
     TIMEOUT_S,
     RealApiServer,
     bare_api_server,
-    makes_accounts,
-    running_beside,
+    creates_accounts,
+    run_components,
     wait_until,
 )
 
@@ -43,42 +43,44 @@ class _Plane:
             self._etcd = stack.enter_context(
                 httpx2.Client(base_url=self.server.etcd_url, timeout=TIMEOUT_S, trust_env=False)
             )
-            self._at_start = self._content()
+            self._at_start = self._read_etcd()
             self.end = stack.pop_all().close
 
     def reset(self) -> bool:
-        """False after an admission policy or a webhook: nothing tells when the server has forgotten it."""
-        keys = self._content().keys() - self._at_start.keys()
+        """Empty the cluster. Return False after an admission policy or webhook, which may stay cached."""
+        keys = self._read_etcd().keys() - self._at_start.keys()
         if any(key.startswith(_ADMISSION) for key in keys):
             return False
         groups = {key.removeprefix(_DEFINITIONS).partition(".")[2] for key in keys if _DEFINITIONS in key}
-        wait_until(lambda: not self._restore() and not any(map(self._serves, groups)), "the cluster is empty")
+        wait_until(
+            lambda: not self._restore() and not any(map(self._serves_group, groups)), "the cluster is empty"
+        )
         return True
 
     def _restore(self) -> bool:
-        """Whether there was a change to undo."""
-        now = self._content()
+        """Write etcd's initial content back. Return whether there was a change to undo."""
+        now = self._read_etcd()
         steps = [
-            {"request_delete_range": {"key": _encoded(key)}} for key in now.keys() - self._at_start.keys()
+            {"request_delete_range": {"key": _base64(key)}} for key in now.keys() - self._at_start.keys()
         ]
         steps += [
-            {"request_put": {"key": _encoded(key), "value": value}}
+            {"request_put": {"key": _base64(key), "value": value}}
             for key, value in self._at_start.items() - now.items()
         ]
         for first in range(0, len(steps), _IN_ONE_TRANSACTION):
-            self._ask("txn", success=steps[first : first + _IN_ONE_TRANSACTION])
+            self._call_etcd("txn", success=steps[first : first + _IN_ONE_TRANSACTION])
         return bool(steps)
 
-    def _content(self) -> dict[str, str]:
-        found = self._ask("range", key=_encoded("/registry/"), range_end=_encoded("/registry0"))["kvs"]
+    def _read_etcd(self) -> dict[str, str]:
+        found = self._call_etcd("range", key=_base64("/registry/"), range_end=_base64("/registry0"))["kvs"]
         content = {b64decode(each["key"]).decode(): each["value"] for each in found}
         return {key: value for key, value in content.items() if not key.startswith(_OWN_LEASE)}
 
-    def _serves(self, group: str) -> bool:
+    def _serves_group(self, group: str) -> bool:
         lists = (self.server.client.get("/apis", headers={"Accept": media}) for media in _DISCOVERY)
         return any(f'"{group}"' in each.raise_for_status().text for each in lists)
 
-    def _ask(self, method: str, **body: object) -> Any:
+    def _call_etcd(self, method: str, **body: object) -> Any:
         return self._etcd.post(f"/v3/kv/{method}", json=body).raise_for_status().json()
 
 
@@ -90,13 +92,13 @@ def shared_api_server(
     folder: Path, *, controllers: str = "", scheduler: bool = False
 ) -> Iterator[RealApiServer]:
     """As `real_api_server`, and nobody else uses the cluster meanwhile. After an error, its plane ends."""
-    plane = _take(has_accounts=makes_accounts(controllers))
+    plane = _acquire_plane(has_accounts=creates_accounts(controllers))
     with ExitStack() as ending:
         ending.callback(plane.end)
         for name in ("ca.crt", "server.pem"):
             shutil.copy(plane.folder / name, folder)
         try:
-            with running_beside(plane.server, folder, controllers=controllers, scheduler=scheduler):
+            with run_components(plane.server, folder, controllers=controllers, scheduler=scheduler):
                 yield plane.server
         finally:
             for log in plane.folder.glob("*.log"):
@@ -108,14 +110,14 @@ def shared_api_server(
 
 
 def pytest_runtest_logfinish() -> None:
-    _end_idle(IDLE_S)
+    _stop_idle_planes(IDLE_S)
 
 
 def pytest_unconfigure() -> None:
-    _end_idle(0)
+    _stop_idle_planes(0)
 
 
-def _take(*, has_accounts: bool) -> _Plane:
+def _acquire_plane(*, has_accounts: bool) -> _Plane:
     for plane in reversed(_idle):
         if plane.has_accounts == has_accounts:
             _idle.remove(plane)
@@ -123,10 +125,10 @@ def _take(*, has_accounts: bool) -> _Plane:
     return _Plane(has_accounts=has_accounts)
 
 
-def _end_idle(after_s: float) -> None:
+def _stop_idle_planes(after_s: float) -> None:
     while _idle and time.monotonic() - _idle[0].idle_since >= after_s:
         _idle.pop(0).end()
 
 
-def _encoded(key: str) -> str:
+def _base64(key: str) -> str:
     return b64encode(key.encode()).decode()

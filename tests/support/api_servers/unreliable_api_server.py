@@ -65,10 +65,10 @@ class UnreliableApiServer:
         name = body["kind"], key_of(body)
         if self.objects.get(name) != body:
             change = "MODIFIED" if name in self.objects else "ADDED"
-            self.objects[name] = self._tell(body, change)
+            self.objects[name] = self._publish_change(body, change)
 
     def remove(self, kind, key):
-        self._tell(self.objects.pop((kind, key)), "DELETED")
+        self._publish_change(self.objects.pop((kind, key)), "DELETED")
 
     def delete_pod(self, key):
         """A Pod that is pending or has ended is removed at once. Any other Pod gets its grace period."""
@@ -117,7 +117,7 @@ class UnreliableApiServer:
         while self.answers:
             self.deliver()
 
-    def _tell(self, body, change):
+    def _publish_change(self, body, change):
         self.version += 1
         body = copy.deepcopy(body)
         body["metadata"]["resourceVersion"] = str(self.version)

@@ -42,7 +42,7 @@ class Agent:
 
 
 @contextmanager
-def _connected(server):
+def _connect(server):
     with start_blocking_portal() as portal, portal.wrap_async_context_manager(Client(server)) as client:
         yield Agent(portal, client)
 
@@ -51,7 +51,7 @@ def over_stdio(*words):
     """A client of `ganger WORDS`."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith("GANGER_")}
     command, *arguments = map(str, (*python(), GANGER, *words))
-    return _connected(StdioServerParameters(command=command, args=arguments, env=environment))
+    return _connect(StdioServerParameters(command=command, args=arguments, env=environment))
 
 
 @contextmanager
@@ -60,6 +60,6 @@ def in_process(*files, store="", cluster="default", server=None, kubeconfig=None
     observed = ObservedCluster(files, kubeconfig=kubeconfig) if files or kubeconfig else None
     with (
         closing(ServedSource(Settings(str(store), cluster, observed), server, **more)) as source,
-        _connected(AgentServer(Tools(source, "default"))) as agent,
+        _connect(AgentServer(Tools(source, "default"))) as agent,
     ):
         yield agent

@@ -29,7 +29,7 @@ SETTINGS = (
 
 
 class Result(NamedTuple):
-    """What a command line came to."""
+    """The exit code and the output of a command."""
 
     code: int
     out: str
@@ -42,7 +42,7 @@ class Result(NamedTuple):
 
 
 class Ganger:
-    """Runs command lines; a bug in one is raised and not told."""
+    """Runs command lines. A bug in one is raised, not printed."""
 
     def __init__(self, capture: pytest.CaptureFixture[str], patch: pytest.MonkeyPatch) -> None:
         self._capture = capture
@@ -57,13 +57,13 @@ class Ganger:
         return Result(code, *self._capture.readouterr())
 
     def out(self, *words: str, stdin: str = "") -> str:
-        """What a command prints that succeeds without a note."""
+        """Return the output of a command that succeeds with an empty stderr."""
         result = self(*words, stdin=stdin)
         assert (result.code, result.err) == (0, "")
         return result.out
 
     def error(self, *words: str, stdin: str = "") -> str:
-        """The one line that a command says which fails."""
+        """Return the one error line of a command that fails."""
         result = self(*words, stdin=stdin)
         assert (result.code, result.out, result.err.count("\n")) == (2, "", 1)
         return result.err.removesuffix("\n")
@@ -97,7 +97,7 @@ class MemoryCluster:
         return str(self.cluster.state.position)
 
 
-def write_book(folder: Path) -> MemoryCluster:
+def sample_cluster(folder: Path) -> MemoryCluster:
     """A gang that runs, one that is too big, one that is not complete, and single Pods."""
     book = MemoryCluster(folder)
     spare = {"key": "spare", "effect": "NoSchedule"}

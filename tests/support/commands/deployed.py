@@ -1,4 +1,4 @@
-"""What `kubectl kustomize` makes of deploy/."""
+"""The manifests that `kubectl kustomize` renders from deploy/."""
 
 import ssl
 import subprocess
@@ -64,7 +64,7 @@ def mount_certificate(root: Path) -> ssl.SSLContext:
 
 
 def grants(*roles: str) -> set[tuple[str, ...]]:
-    """What ClusterRoles allow: (verb, API group, resource) and (verb, URL)."""
+    """Return the permissions of ClusterRoles, as (verb, API group, resource) and (verb, URL)."""
     found: set[tuple[str, ...]] = set()
     for rule in (rule for role in roles for rule in deployed("ClusterRole")[role]["rules"]):
         found.update(product(rule["verbs"], rule.get("apiGroups", ()), rule.get("resources", ())))

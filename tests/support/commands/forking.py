@@ -29,7 +29,7 @@ class Forked(subprocess.Popen):
     """As `Popen([sys.executable, *words])`. Signals go to the fork, but `pid` is that of its stand-in."""
 
     def __init__(self, words: Sequence[str | Path], **options: Any) -> None:
-        address = _warm() / "socket"
+        address = _start_warm_process() / "socket"
         reading, writing = os.pipe()
         with os.fdopen(reading) as told:
             with os.fdopen(writing, "w"):
@@ -47,17 +47,17 @@ class Forked(subprocess.Popen):
 
 def python() -> list[str]:
     """In place of `[sys.executable]`, before `-c` or a file, for a command that runs to its end."""
-    return [*_STAND_IN, str(_warm() / "socket"), "-"]
+    return [*_STAND_IN, str(_start_warm_process() / "socket"), "-"]
 
 
 def search_path() -> str:
     """A PATH for shells, on which `ganger` is forked."""
-    return os.pathsep.join((str(_warm()), str(BIN), os.environ["PATH"]))
+    return os.pathsep.join((str(_start_warm_process()), str(BIN), os.environ["PATH"]))
 
 
 @cache
-def _warm() -> Path:
-    """Starts the warm process; the folder with its socket and its commands."""
+def _start_warm_process() -> Path:
+    """Return the folder with the socket and the commands of the warm process."""
     folder = Path(tempfile.mkdtemp(prefix="ganger-"))
     environment = {name: value for name, value in os.environ.items() if not name.startswith("GANGER_")}
     command = [sys.executable, "-m", "support.commands.warm", folder / "socket"]

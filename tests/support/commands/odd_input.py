@@ -16,7 +16,7 @@ NOT_THERE = ("not in the log, up to", "not in the log, which begins", "is not in
 
 
 def paths(value: Any, above: Path_ = ()) -> Iterator[Path_]:
-    """The way to every part of `value`."""
+    """Yield the path of every part of `value`."""
     parts = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
     for name, part in parts:
         yield (*above, name)

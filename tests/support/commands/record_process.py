@@ -6,7 +6,7 @@ from pathlib import Path
 from support.api_servers.scripted_api_server import write_kubeconfig
 from support.commands.forking import Forked
 from support.commands.serving import GANGER, TIMEOUT_S
-from support.stores.growing import wait_for
+from support.stores.waiting import wait_for
 
 
 class RecordProcess:

@@ -63,7 +63,7 @@ class Server:
         return self.process.wait(TIMEOUT_S)
 
 
-def start(
+def start_server(
     folder: Path, *words: str, store: str = "ganger.db", through: Sequence[str] | None = None
 ) -> subprocess.Popen[str]:
     """Start `ganger serve` on a free port: a fork, or else a new process, started by `through`."""
@@ -80,11 +80,11 @@ def serving(
     folder: Path, *words: str, store: str = "ganger.db", through: Sequence[str] | None = None
 ) -> Iterator[Server]:
     """A server that has begun to listen; it is killed at the end if it still runs."""
-    process = start(folder, *words, store=store, through=through)
+    process = start_server(folder, *words, store=store, through=through)
     assert process.stderr is not None
     told: list[str] = []
     listening = threading.Event()
-    reading = threading.Thread(target=_read, args=(process.stderr, told, listening))
+    reading = threading.Thread(target=_collect_log, args=(process.stderr, told, listening))
     reading.start()
     try:
         assert listening.wait(TIMEOUT_S)
@@ -100,8 +100,8 @@ def serving(
         process.stderr.close()
 
 
-def _read(lines: Iterable[str], told: list[str], listening: threading.Event) -> None:
-    """Keep what a server logs; `listening` is set once it has an address, or has ended without one."""
+def _collect_log(lines: Iterable[str], told: list[str], listening: threading.Event) -> None:
+    """Collect a server's log. Set `listening` once it has an address, or has ended without one."""
     for line in lines:
         told.append(line)
         if " at http" in line:

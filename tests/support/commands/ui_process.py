@@ -13,8 +13,8 @@ from support.commands.serving import GANGER, TIMEOUT_S
 
 
 @contextmanager
-def running(folder: Path, *words: str, browser: str = "") -> Iterator[Forked]:
-    """It runs in an empty folder, which is also that of temporary files, and has to leave it empty."""
+def running_ui(folder: Path, *words: str, browser: str = "") -> Iterator[Forked]:
+    """Run `ganger ui` in an empty folder, which is also its TMPDIR. Assert that the folder stays empty."""
     (own := folder / "own").mkdir()
     environment = {"PATH": str(own), "TMPDIR": str(own), "BROWSER": browser}
     pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)

@@ -13,7 +13,7 @@ from support.paths import REPO
 _COMMAND = re.compile(r"^    ((?:ganger|python3) .*)$", re.MULTILINE)
 
 
-class Told(NamedTuple):
+class CommandResult(NamedTuple):
     """A command with its exit code and all that it printed."""
 
     command: str
@@ -21,7 +21,7 @@ class Told(NamedTuple):
     output: str
 
 
-def walk(page: Path, folder: Path, *examples: str) -> list[Told]:
+def run_page(page: Path, folder: Path, *examples: str) -> list[CommandResult]:
     """Run what `page` says in `folder`, which gets a copy of these folders of `examples/`."""
     for name in examples:
         shutil.copytree(REPO / "examples" / name, folder / name)
@@ -38,12 +38,12 @@ def walk(page: Path, folder: Path, *examples: str) -> list[Told]:
             check=False,
         )
         assert "Traceback" not in done.stderr, done.stderr
-        found.append(Told(command, done.returncode, done.stdout + done.stderr))
+        found.append(CommandResult(command, done.returncode, done.stdout + done.stderr))
     assert found, f"{page.name} has no command"
     return found
 
 
-def lacking(told: Told, *texts: str) -> list[str]:
+def not_printed(told: CommandResult, *texts: str) -> list[str]:
     """Those of `texts` that the command did not print, wherever it breaks its lines."""
     output = " ".join(told.output.split())
     return [text for text in texts if text not in output]

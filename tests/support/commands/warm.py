@@ -44,7 +44,7 @@ def import_ganger() -> None:
     gc.enable()
 
 
-def fork_for_each(listener: socket.socket) -> socket.socket:
+def fork_per_connection(listener: socket.socket) -> socket.socket:
     """Returns in each fork, with the connection of its stand-in."""
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)
     while sys.stdin not in select.select([listener, sys.stdin], [], [])[0]:
@@ -62,7 +62,7 @@ def fork_and_report(connection: socket.socket) -> None:
     if (pid := os.fork()) == 0:
         return
 
-    def kill_when_alone() -> None:
+    def kill_on_disconnect() -> None:
         with suppress(ConnectionError):
             connection.recv(1)
         with suppress(ProcessLookupError):
@@ -71,13 +71,13 @@ def fork_and_report(connection: socket.socket) -> None:
     os.closerange(0, 3)
     try:
         connection.sendall(b"%d\n" % pid)
-        threading.Thread(target=kill_when_alone).start()
+        threading.Thread(target=kill_on_disconnect).start()
         connection.sendall(b"%d\n" % os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
     finally:
         os._exit(0)
 
 
-def take_over(connection: socket.socket) -> list[str]:
+def adopt_stand_in(connection: socket.socket) -> list[str]:
     """Take the streams, folder and variables of the stand-in; its words."""
     for number, stream in enumerate(socket.recv_fds(connection, 1, 3)[1]):
         os.dup2(stream, number)
@@ -93,7 +93,7 @@ def take_over(connection: socket.socket) -> list[str]:
     return words
 
 
-def run(words: list[str]) -> None:
+def run_python(words: list[str]) -> None:
     """As `python -c CODE ...` or `python FILE ...`."""
     if words[0] == "-c":
         sys.argv = ["-c", *words[2:]]
@@ -104,7 +104,7 @@ def run(words: list[str]) -> None:
         runpy.run_path(words[0], run_name="__main__")
 
 
-def end_early(codes: list[object]) -> None:
+def exit_without_teardown(codes: list[object]) -> None:
     """End without taking the modules apart, which costs more than most commands. Python reports all else."""
     if codes and isinstance(code := codes[0], int):
         with suppress(OSError, ValueError):
@@ -115,16 +115,17 @@ def end_early(codes: list[object]) -> None:
 
 if __name__ == "__main__":
     codes: list[object] = []
-    atexit.register(end_early, codes)  # the first, so it runs when all threads and other handlers have ended
+    # The first, so it runs when all threads and other handlers have ended.
+    atexit.register(exit_without_teardown, codes)
     with socket.create_server(sys.argv[1], family=socket.AF_UNIX) as listener:
         import_ganger()
         print("ready", flush=True)
-        connection = fork_for_each(listener)
+        connection = fork_per_connection(listener)
     with connection:
-        words = take_over(connection)
+        words = adopt_stand_in(connection)
         fork_and_report(connection)
     try:
-        run(words)
+        run_python(words)
     except SystemExit as end:
         codes.append(end.code or 0)
         raise

@@ -1,4 +1,4 @@
-"""What a job of a busy cluster can get, by plain sums and enumeration. It uses none of ganger's rules."""
+"""Computes which jobs of a busy cluster fit, by plain sums and enumeration, without ganger's rules."""
 
 from collections import Counter
 from itertools import combinations_with_replacement, product
@@ -23,7 +23,7 @@ class BusySums:
                 self.used[each.job.team, each.flavor] += each.job.total
         self.waiting = [each for each in self.jobs.values() if len(each.nodes) < each.job.pods]
 
-    def is_held(self, waiting):
+    def is_gated(self, waiting):
         return self.busy.has_kueue and waiting.flavor is None
 
     def pools_of(self, waiting):
@@ -41,9 +41,9 @@ class BusySums:
 
     def fits(self, waiting, pods=None):
         """Return True if the job gets quota, and nodes for its waiting Pods or for `pods` of them."""
-        if self.is_held(waiting):
+        if self.is_gated(waiting):
             waiting = waiting._replace(flavor=self.flavor_for(waiting.job, self.used))
-        return not self.is_held(waiting) and self.has_nodes(waiting, self.free, pods)
+        return not self.is_gated(waiting) and self.has_nodes(waiting, self.free, pods)
 
     def has_nodes(self, waiting, free, pods=None):
         pods = pods or waiting.job.pods - len(waiting.nodes)
@@ -61,7 +61,7 @@ class BusySums:
     def can_lose_room(self, own, rivals):
         """Return True if some order and choice of nodes by `rivals` keeps the job `own` from fitting."""
         own, *rivals = self.after_kueue([own, *rivals])
-        return self.is_held(own) or self._can_lose_nodes(own, [e for e in rivals if not self.is_held(e)])
+        return self.is_gated(own) or self._can_lose_nodes(own, [e for e in rivals if not self.is_gated(e)])
 
     def after_kueue(self, jobs):
         """Return `jobs` with the flavors that they get. Kueue's order is no matter of chance.
@@ -69,7 +69,7 @@ class BusySums:
         In each cycle it takes the head of each queue: first those that need not borrow, then the oldest.
         """
         used, flavors = dict(self.used), {}
-        held = [each.job for each in self.waiting if each in jobs and self.is_held(each)]
+        held = [each.job for each in self.waiting if each in jobs and self.is_gated(each)]
 
         def borrows(job):
             key = job.team, self.flavor_for(job, used)

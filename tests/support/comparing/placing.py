@@ -14,7 +14,7 @@ from reference.trials import refuse_among
 from support.objects.clusters import Cluster
 
 
-def place_plainly(usage: NodeUsage, shape: PodShape, count: int) -> list[int]:
+def place_one_by_one(usage: NodeUsage, shape: PodShape, count: int) -> list[int]:
     """One pod after the other: filter, score all feasible nodes, take the first of the best."""
     placed: list[int] = []
     while len(placed) < count:
@@ -27,12 +27,12 @@ def place_plainly(usage: NodeUsage, shape: PodShape, count: int) -> list[int]:
     return placed
 
 
-def place_by_the_rules(cluster: Cluster, count: int) -> list[str]:
+def place_by_reference(cluster: Cluster, count: int) -> list[str]:
     """The same from manifests, one node and one pod at a time, with fractions."""
     hosts = hosts_of(cluster)
     placed: list[str] = []
     while len(placed) < count:
-        candidates = open_hosts(cluster, hosts)
+        candidates = feasible_hosts(cluster, hosts)
         if not candidates:
             break
         points = reference_scores.totals(cluster.pod, candidates, hosts)
@@ -53,7 +53,7 @@ def hosts_of(cluster: Cluster) -> list[Host]:
     ]
 
 
-def open_hosts(cluster: Cluster, hosts: list[Host]) -> list[Host]:
+def feasible_hosts(cluster: Cluster, hosts: list[Host]) -> list[Host]:
     pinned = reference.pinned_nodes(cluster.pod)
     looked_at = [host for host in hosts if pinned is None or host.name in pinned]
     return [host for host in looked_at if refuse_among(cluster.pod, host, hosts) is None]
@@ -88,7 +88,7 @@ def check_filters(cluster: Cluster) -> None:
 
 def check_scores(cluster: Cluster) -> None:
     hosts = hosts_of(cluster)
-    candidates = open_hosts(cluster, hosts)
+    candidates = feasible_hosts(cluster, hosts)
     if not candidates:
         return
     usage, shape = cluster.table().usage_for_cycle(), cluster.shape

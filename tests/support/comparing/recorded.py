@@ -26,7 +26,7 @@ from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
 from ganger.worker.object_views import as_api_object
-from support.comparing.recorded_changes import Observation, RecordedChange, facts_in, take
+from support.comparing.recorded_changes import Observation, RecordedChange, facts_in, import_changes
 from support.paths import TESTS
 
 FOLDER = TESTS / "recordings"
@@ -41,7 +41,7 @@ def read_recording(path: Path) -> list[Observation]:
 
 
 @dataclass(frozen=True)
-class Said:
+class ComparedCondition:
     """A condition, as far as it is compared."""
 
     status: str
@@ -50,17 +50,17 @@ class Said:
 
 
 @dataclass
-class Rest:
-    """How a cluster stands once nothing moves any more: conditions by object, and who is where.
+class SettledState:
+    """The conditions and placements of a cluster once nothing changes any more.
 
     `fates` has of every Pod its phase, whether it is on a node, nominated, and under deletion.
     """
 
     fates: dict[str, tuple[str, bool, bool, bool]] = field(default_factory=dict)
-    pods: dict[str, Said | None] = field(default_factory=dict)
-    groups: dict[str, Said | None] = field(default_factory=dict)
+    pods: dict[str, ComparedCondition | None] = field(default_factory=dict)
+    groups: dict[str, ComparedCondition | None] = field(default_factory=dict)
     finalizers: dict[str, list[str]] = field(default_factory=dict)
-    victims: dict[str, Said] = field(default_factory=dict)
+    victims: dict[str, ComparedCondition] = field(default_factory=dict)
     """By uid, of all Pods evicted so far."""
 
 
@@ -70,9 +70,9 @@ class Recorded:
     def __init__(self) -> None:
         self._pods: dict[str, Manifest] = {}
         self._groups: dict[str, Manifest] = {}
-        self._started: dict[str, Said] = {}
+        self._started: dict[str, ComparedCondition] = {}
         """The conditions that were once True, by uid: they do not go back, but for a race."""
-        self._victims: dict[str, Said] = {}
+        self._victims: dict[str, ComparedCondition] = {}
 
     def follow(self, observation: Observation) -> None:
         kept = {"Pod": self._pods, "PodGroup": self._groups}.get(observation.kind)
@@ -90,16 +90,16 @@ class Recorded:
         if observation.type == "DELETED":
             del kept[key]
 
-    def rest(self) -> Rest:
-        rest = Rest(victims=dict(self._victims))
+    def rest(self) -> SettledState:
+        rest = SettledState(victims=dict(self._victims))
         for key, pod in self._pods.items():
             plain = self._is_plain(pod)
-            rest.fates[key] = _victims_outcome(pod)
-            rest.pods[key] = _translated(condition(pod, "PodScheduled"), plain=plain)
+            rest.fates[key] = _pod_fate(pod)
+            rest.pods[key] = _translate_condition(condition(pod, "PodScheduled"), plain=plain)
         for key, group in self._groups.items():
             said = condition(group, "PodGroupInitiallyScheduled")
             said = self._started.get(group["metadata"]["uid"], said)
-            rest.groups[key] = _translated(said, plain=is_plain(group))
+            rest.groups[key] = _translate_condition(said, plain=is_plain(group))
             rest.finalizers[key] = group["metadata"].get("finalizers", [])
         return rest
 
@@ -109,35 +109,35 @@ class Recorded:
 
 
 class Ganger:
-    """A cluster of ganger that is told the same facts, under virtual time."""
+    """A cluster of ganger that imports the same facts, under virtual time."""
 
     def __init__(self, store: Store, stream: str, at: int) -> None:
         self.clock = VirtualClock(at)
         self.cluster = Cluster.open(store, stream, clock=self.clock)
         self.worker = Worker(self.cluster)
-        self._victims: dict[str, Said] = {}
-        self.cluster.listen(self._follow)
+        self._victims: dict[str, ComparedCondition] = {}
+        self.cluster.listen(self._record_victims)
 
-    def tell(self, facts: Sequence[RecordedChange]) -> None:
+    def import_facts(self, facts: Sequence[RecordedChange]) -> None:
         """Import `facts`, and let everything that follows from them happen.
 
         But stop before ganger says what is missing above Pods, of which Kubernetes never speaks.
         """
         self.clock.advance_to(facts[0].at)
-        assert take(self.cluster, facts) == []
+        assert import_changes(self.cluster, facts) == []
         self.worker.advance(self.clock, self.clock.now() + INCOMPLETE_REPORT_US - SECOND)
 
-    def rest(self) -> Rest:
-        rest = Rest(victims=dict(self._victims))
+    def rest(self) -> SettledState:
+        rest = SettledState(victims=dict(self._victims))
         groups = {_key(group): group for group in self.cluster.list_objects(POD_GROUP)}
         for pod in self.cluster.list_objects(POD):
             group = groups.get(f"{pod['metadata']['namespace']}/{_group_of(pod)}")
             plain = group is None or is_plain(group)
-            rest.fates[_key(pod)] = _victims_outcome(pod)
-            rest.pods[_key(pod)] = _loosened(condition(pod, "PodScheduled"), plain=plain)
+            rest.fates[_key(pod)] = _pod_fate(pod)
+            rest.pods[_key(pod)] = _loosen_condition(condition(pod, "PodScheduled"), plain=plain)
         for key, group in groups.items():
             said = condition(group, "PodGroupInitiallyScheduled")
-            rest.groups[key] = _loosened(said, plain=is_plain(group))
+            rest.groups[key] = _loosen_condition(said, plain=is_plain(group))
             rest.finalizers[key] = group["metadata"].get("finalizers", [])
         return rest
 
@@ -145,7 +145,7 @@ class Ganger:
         """The Kubernetes Events of all that happened, in `v1`."""
         return [as_core_v1_event(event) for event in recent_events(self.cluster, now=self.clock.now())]
 
-    def _follow(self, state: State, events: Sequence[Event]) -> None:
+    def _record_victims(self, state: State, events: Sequence[Event]) -> None:
         for event in events:
             match event.payload:
                 case PodEvicted() as evicted:
@@ -176,28 +176,32 @@ def is_plain(group: Manifest) -> bool:
     return not spec.get("schedulingConstraints") and not spec.get("parentCompositePodGroupName")
 
 
-def _victims_outcome(pod: Manifest) -> tuple[str, bool, bool, bool]:
+def _pod_fate(pod: Manifest) -> tuple[str, bool, bool, bool]:
     status = pod["status"]
     bound = "nodeName" in pod["spec"]
     nominated = "nominatedNodeName" in status
     return status["phase"], bound, nominated, "deletionTimestamp" in pod["metadata"]
 
 
-def condition(body: Manifest, name: str) -> Said | None:
+def condition(body: Manifest, name: str) -> ComparedCondition | None:
     for each in (body.get("status") or {}).get("conditions") or ():
         if each["type"] == name:
-            return Said(each["status"], each.get("reason", ""), each.get("message", ""))
+            return ComparedCondition(each["status"], each.get("reason", ""), each.get("message", ""))
     return None
 
 
-def _translated(said: Said | None, *, plain: bool) -> Said | None:
+def _translate_condition(said: ComparedCondition | None, *, plain: bool) -> ComparedCondition | None:
     if said is None:
         return None
-    return Said(said.status, said.reason, normalize_message(said.message, plain=plain))
+    return ComparedCondition(said.status, said.reason, normalize_message(said.message, plain=plain))
 
 
-def _loosened(said: Said | None, *, plain: bool) -> Said | None:
-    return said if said is None or plain else Said(said.status, said.reason, strip_tree_wording(said.message))
+def _loosen_condition(said: ComparedCondition | None, *, plain: bool) -> ComparedCondition | None:
+    return (
+        said
+        if said is None or plain
+        else ComparedCondition(said.status, said.reason, strip_tree_wording(said.message))
+    )
 
 
 def _key(body: Manifest) -> str:
@@ -210,7 +214,7 @@ def _group_of(pod: Manifest) -> str | None:
 
 
 @dataclass(frozen=True)
-class Heard:
+class ComparedEvent:
     """A Kubernetes Event about a Pod, as far as it is compared: not how often it came."""
 
     pod: str
@@ -221,9 +225,11 @@ class Heard:
     related: str
 
 
-def heard_in(observations: Sequence[Observation]) -> set[Heard]:
-    """What the Events of a recording tell."""
-    return heard([each.object for each in observations if each.kind == "Event"], plain_pods(observations))
+def recorded_events(observations: Sequence[Observation]) -> set[ComparedEvent]:
+    """Return the Events of a recording, in the form in which they are compared."""
+    return compared_events(
+        [each.object for each in observations if each.kind == "Event"], plain_pods(observations)
+    )
 
 
 def plain_pods(observations: Iterable[Observation]) -> frozenset[str]:
@@ -237,26 +243,26 @@ def plain_pods(observations: Iterable[Observation]) -> frozenset[str]:
     )
 
 
-def heard(events: Iterable[Manifest], plain: Container[str]) -> set[Heard]:
-    """What `events`, in `v1`, tell; `plain` has the keys of the Pods in no group or in a plain one."""
+def compared_events(events: Iterable[Manifest], plain: Container[str]) -> set[ComparedEvent]:
+    """Convert `events`, in `v1`. `plain` has the keys of the Pods in no group or in a plain one."""
     found = set()
     for event in events:
         about, related = event["involvedObject"], event.get("related")
         pod = f"{about['namespace']}/{about['name']}"
         found.add(
-            Heard(
+            ComparedEvent(
                 pod=pod,
                 type=event["type"],
                 reason=event["reason"],
                 action=event["action"],
-                note=_free(normalize_message(event["message"], plain=pod in plain)),
+                note=_normalize_note(normalize_message(event["message"], plain=pod in plain)),
                 related="" if related is None else f"{related['kind']}/{related['name']}",
             )
         )
     return found
 
 
-def _free(note: str) -> str:
+def _normalize_note(note: str) -> str:
     """`note` without the node, which may be another of equal ones, and without uids."""
     note = re.sub(r"^(Successfully assigned \S+) to \S+$", r"\1", note)
     note = re.sub(r"^(Preempted by pod \S+) on node \S+$", r"\1", note)

@@ -63,7 +63,7 @@ def facts_in(observations: Iterable[Observation]) -> Iterator[RecordedChange]:
     leaving: set[tuple[str, str]] = set()
     at = 0
     for index, observation in enumerate(observations):
-        at = max([at, *_times(observation)])
+        at = max([at, *_timestamps(observation)])
         if observation.kind == "Event":
             continue
         kind = kind_named(observation.kind)
@@ -72,7 +72,7 @@ def facts_in(observations: Iterable[Observation]) -> Iterator[RecordedChange]:
             continue
         key = kind.key_of(metadata.get("namespace"), metadata["name"])
         place = kind.name, key
-        manifest = _asked(kind, observation)
+        manifest = _submitted_manifest(kind, observation)
         goes = observation.type == "DELETED" or "deletionTimestamp" in metadata
         if observation.type == "ADDED":
             yield RecordedChange(index, at, "ADDED", kind, key, manifest)
@@ -90,7 +90,7 @@ def facts_in(observations: Iterable[Observation]) -> Iterator[RecordedChange]:
         asked[place] = manifest
 
 
-def take(
+def import_changes(
     cluster: Cluster,
     facts: Sequence[RecordedChange],
     reached: Callable[[RecordedChange], object] = lambda fact: None,
@@ -106,7 +106,7 @@ def take(
         missing = []
         for fact in facts:
             reached(fact)
-            if not _take(batch, fact):
+            if not _import_change(batch, fact):
                 missing.append(fact)
         return missing
 
@@ -116,7 +116,7 @@ def take(
     return result
 
 
-def _take(batch: Batch, fact: RecordedChange) -> bool:
+def _import_change(batch: Batch, fact: RecordedChange) -> bool:
     if fact.change != "ADDED" and batch.get(fact.kind.name, fact.key) is None:
         return False
     if fact.manifest is None:
@@ -126,13 +126,13 @@ def _take(batch: Batch, fact: RecordedChange) -> bool:
     return True
 
 
-def _times(observation: Observation) -> list[int]:
+def _timestamps(observation: Observation) -> list[int]:
     body = observation.object
     texts = (body["metadata"].get("creationTimestamp"), body.get("eventTime"), observation.time)
     return [parse_rfc3339(text) for text in texts if text is not None]
 
 
-def _asked(kind: Kind, observation: Observation) -> dict[str, Any]:
+def _submitted_manifest(kind: Kind, observation: Observation) -> dict[str, Any]:
     """The manifest without the fields that the recorded cluster has set.
 
     A Pod that is added on a node was there before the recording, or was created on the node. The end of a

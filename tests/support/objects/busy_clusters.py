@@ -53,7 +53,7 @@ class BusyJob(NamedTuple):
 
 
 class Progress(NamedTuple):
-    """What `job` has got: the quota of a `flavor`, and `nodes`. Its time limit ends at `ends_s`."""
+    """The `flavor` and the `nodes` that `job` has got. Its time limit ends at `ends_s`."""
 
     job: BusyJob
     flavor: str | None
@@ -97,7 +97,7 @@ class BusyCluster:
             self._seconds += 1
             self._submit(self._draw_job())
         for job, refusal in self._refusals if messages else ():
-            refusal["message"] = self._shortages(job)
+            refusal["message"] = self._shortage_message(job)
         if self.has_kueue:
             self._add_queues()
 
@@ -116,7 +116,7 @@ class BusyCluster:
         self.objects.append({**manifest, "metadata": manifest["metadata"] | identity})
         return self.objects[-1]
 
-    def _new(self, api, kind, name, namespace=None, **fields):
+    def _add_object(self, api, kind, name, namespace=None, **fields):
         metadata = {"name": name} | ({"namespace": namespace} if namespace else {})
         return self._add({"apiVersion": api, "kind": kind, "metadata": metadata, **fields})
 
@@ -134,7 +134,7 @@ class BusyCluster:
         for each in CLASSES:
             self._add(each)
         for team in TEAMS:
-            self._new("v1", "Namespace", team)
+            self._add_object("v1", "Namespace", team)
         for pool in self._pools:
             size, in_rack = POOLS[pool], self._random.choice([1, 2, 4])
             for number in range(self._random.randint(2, 10)):
@@ -165,7 +165,7 @@ class BusyCluster:
         allowed = (pool for pool in self._pools if job.tolerates or pool != self._tainted)
         return [pool for pool in allowed if job.pool in (None, pool)]
 
-    def _happens(self, share):
+    def _draw_chance(self, share):
         return share > 0 and self._random.random() < share
 
     def _deploy(self, job):
@@ -175,16 +175,16 @@ class BusyCluster:
         template = {"metadata": {"labels": {"app": job.name}}, "spec": _pod_spec(job)}
         spec = {"replicas": job.pods, "selector": {"matchLabels": {"app": job.name}}, "template": template}
         fields = {"spec": spec, "status": {"replicas": job.pods, "readyReplicas": job.pods}}
-        owner = self._new("apps/v1", "Deployment", job.name, job.team, **fields)
+        owner = self._add_object("apps/v1", "Deployment", job.name, job.team, **fields)
         self._add_pods(
-            job, owned(self._new("apps/v1", "ReplicaSet", job.name, job.team, **fields), owner), nodes
+            job, owned(self._add_object("apps/v1", "ReplicaSet", job.name, job.team, **fields), owner), nodes
         )
         self.progress[job.subject] = Progress(job, None, nodes)
         return True
 
     def _submit(self, job):
         service = job._replace(is_service=True, is_gang=False, needs_rack=False)
-        if self._happens(self._service_share) and self._deploy(service):
+        if self._draw_chance(self._service_share) and self._deploy(service):
             return
         flavor = self._admit(job) if self.has_kueue else None
         is_held, placed = self.has_kueue and flavor is None, job._replace(pool=flavor or job.pool)
@@ -193,13 +193,13 @@ class BusyCluster:
         if is_held:
             status = {"conditions": [self._condition("Suspended", "True", "JobSuspended", "Job suspended")]}
         spec["template"] = {"spec": _pod_spec(placed)}
-        owner = self._new("batch/v1", "Job", job.name, job.team, spec=spec, status=status)
+        owner = self._add_object("batch/v1", "Job", job.name, job.team, spec=spec, status=status)
         if self.has_kueue:
             owner["metadata"]["labels"] = {"kueue.x-k8s.io/queue-name": "main"}
-            owned(self._workload(job, flavor), owner)
+            owned(self._add_workload(job, flavor), owner)
         nodes = [] if is_held else self._place(placed)
         self.progress[job.subject], labels = Progress(job, flavor, nodes), {}
-        if len(nodes) == job.pods and self._happens(self._limit_share):
+        if len(nodes) == job.pods and self._draw_chance(self._limit_share):
             spec["activeDeadlineSeconds"] = limit = self._random.randint(1, 24) * 3600
             self.progress[job.subject] = Progress(job, flavor, nodes, _START_S + self._seconds + limit)
             labels = {"labels": {"batch.kubernetes.io/job-name": job.name}}
@@ -235,10 +235,10 @@ class BusyCluster:
             spec, status = _pod_spec(job) | priority, {"phase": "Pending", "conditions": [refusal]}
             if number < len(nodes):
                 spec["nodeName"], status = nodes[number], {"phase": "Running", "startTime": self._now}
-            member = self._new("v1", "Pod", f"{job.name}-{number}", job.team, spec=spec, status=status)
+            member = self._add_object("v1", "Pod", f"{job.name}-{number}", job.team, spec=spec, status=status)
             owned(member, owner)["metadata"] |= metadata
 
-    def _shortages(self, job):
+    def _shortage_message(self, job):
         """kube-scheduler's message, but only with the resources. For a gang, nodes lack the sum."""
         asked = job.total if job.is_gang else job.requests
         lacking = Counter(name for free in self._free.values() for name in asked - free)
@@ -267,7 +267,7 @@ class BusyCluster:
         self._without_quota[job.team].append(job)
         return None
 
-    def _workload(self, job, flavor):
+    def _add_workload(self, job, flavor):
         if flavor is None:
             lacks = f"insufficient unused quota for {GPU} in flavor {self.pools_for(job)[0]}, 1 more needed"
             text = f"couldn't assign flavors to pod set main: {lacks}"
@@ -281,12 +281,12 @@ class BusyCluster:
             }
         pod_set = {"name": "main", "count": job.pods, "template": {"spec": _pod_spec(job)}}
         spec = {"active": True, "priority": 0, "queueName": "main", "podSets": [pod_set]}
-        return self._new(KUEUE, "Workload", f"job-{job.name}", job.team, spec=spec, status=status)
+        return self._add_object(KUEUE, "Workload", f"job-{job.name}", job.team, spec=spec, status=status)
 
     def _add_queues(self):
         for pool in self._pools:
             taints = {"nodeTaints": [DEDICATED_TAINT]} if pool == self._tainted else {}
-            self._new(KUEUE, "ResourceFlavor", pool, spec={"nodeLabels": {POOL: pool}, **taints})
+            self._add_object(KUEUE, "ResourceFlavor", pool, spec={"nodeLabels": {POOL: pool}, **taints})
         for team in TEAMS:
             flavors = [{"name": pool, "resources": _quotas(self.quota[team, pool])} for pool in self._pools]
             spec = {
@@ -299,8 +299,8 @@ class BusyCluster:
                 if not self._would_reclaim(team):
                     self.reclaim[team] = self._random.choice(["Any", "Never"])
                     spec["preemption"] = {"reclaimWithinCohort": self.reclaim[team]}
-            self._new(KUEUE, "ClusterQueue", team, spec=spec)
-            self._new(KUEUE, "LocalQueue", "main", team, spec={"clusterQueue": team})
+            self._add_object(KUEUE, "ClusterQueue", team, spec=spec)
+            self._add_object(KUEUE, "LocalQueue", "main", team, spec={"clusterQueue": team})
 
     def _would_reclaim(self, team):
         return any(

@@ -76,24 +76,24 @@ def volume_limit(node_name: str, count: int) -> Manifest:
     return _object("storage.k8s.io/v1", "CSINode", node_name, spec={"drivers": drivers})
 
 
-def mounting(name: str) -> list[Manifest]:
+def claim_volumes(name: str) -> list[Manifest]:
     return [{"name": "data", "persistentVolumeClaim": {"claimName": name}}]
 
 
-def using(name: str) -> list[Manifest]:
+def claim_refs(name: str) -> list[Manifest]:
     return [{"name": "gpu", "resourceClaimName": name}]
 
 
 def random_changes(random: Random, steps: int) -> Iterator[Action]:
     """A cluster, then jobs that come and go, and changes of what it offers."""
     yield ConfigureScheduler(configuration(ganger={"siblings": random.choice(["greedy", "lean"])}))
-    made = [each for each in _supply(random) if random.random() < 0.85]
+    made = [each for each in _random_supply(random) if random.random() < 0.85]
     yield Apply((*CLASSES, *made))
     for number in range(steps):
         pods = [key_of(each) for each in made if each["kind"] == "Pod"]
         match random.choice(["job", "job", "job", "supply", "delete", "end"]):
             case "supply":
-                yield Apply((random.choice(list(_supply(random))),))
+                yield Apply((random.choice(list(_random_supply(random))),))
             case "delete":
                 gone = random.choice(made)
                 namespace = "default/" if gone["kind"].endswith("Claim") else ""
@@ -101,12 +101,12 @@ def random_changes(random: Random, steps: int) -> Iterator[Action]:
             case "end" if pods:
                 yield ChangeField("Pod", random.choice(pods), "phase", "Succeeded")
             case _:
-                job = _job(random, f"j{number}")
+                job = _random_job(random, f"j{number}")
                 made += job
                 yield Apply(tuple(job))
 
 
-def _supply(random: Random) -> Iterator[Manifest]:
+def _random_supply(random: Random) -> Iterator[Manifest]:
     for name, zone in NODES.items():
         yield node(name, cpu="4", gpu=random.choice([None, None, 1]), labels={ZONE: zone})
         models = random.choices(["a", "b", None], [5, 5, 1], k=random.randint(1, 3))
@@ -121,7 +121,7 @@ def _supply(random: Random) -> Iterator[Manifest]:
     yield disk_claim("alone", "made", "ReadWriteOncePod")
 
 
-def _job(random: Random, name: str) -> list[Manifest]:
+def _random_job(random: Random, name: str) -> list[Manifest]:
     rank: Manifest = random.choice([{}, {"priorityClassName": "high"}])
 
     def where() -> Manifest:
@@ -135,13 +135,13 @@ def _job(random: Random, name: str) -> list[Manifest]:
             random.randint(1, len(cpus)),
             cpus,
             parent=parent,
-            pods=rank | _needs(random),
+            pods=rank | _random_needs(random),
             **where() | shared,
         )
 
     match random.choice(["pod", "gang", "tree"]):
         case "pod":
-            return [pod(name, cpu=random.choice([1000, 3000]), **rank, **_needs(random))]
+            return [pod(name, cpu=random.choice([1000, 3000]), **rank, **_random_needs(random))]
         case "gang":
             return gang(name)
         case _:
@@ -152,16 +152,19 @@ def _job(random: Random, name: str) -> list[Manifest]:
             ]
 
 
-def _needs(random: Random) -> Manifest:
+def _random_needs(random: Random) -> Manifest:
     own = {"volumeClaimTemplate": {"spec": disk_claim("own", random.choice(["static", "made"]))["spec"]}}
     volumes = [
-        mounting(random.choice(["static", "made", "never", "alone", "alone"])),
+        claim_volumes(random.choice(["static", "made", "never", "alone", "alone"])),
         [{"name": "own", "ephemeral": own}],
     ]
     spread = {"maxSkew": 1, "topologyKey": ZONE, "whenUnsatisfiable": "DoNotSchedule", "labelSelector": {}}
     chances = {
         "volumes": (0.5, random.choice(volumes)),
-        "resourceClaims": (0.5, random.choice([OWN_GPU, using(random.choice(["any", "picky", "either"]))])),
+        "resourceClaims": (
+            0.5,
+            random.choice([OWN_GPU, claim_refs(random.choice(["any", "picky", "either"]))]),
+        ),
         "gpu": (0.2, 1),
         "topologySpreadConstraints": (0.1, [spread]),
     }

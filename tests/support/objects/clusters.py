@@ -34,9 +34,9 @@ class Cluster:
     @property
     def shape(self) -> PodShape:
         """The shape of the pod, with its peer as soon as anybody has a rule about others."""
-        shape = shape_of(self.pod["spec"], *_identity(self.pod))
-        rules = shape.peer is not None or any(the_peer(pod).terms is not None for _, pod in self.bound)
-        return replace(shape, peer=the_peer(self.pod)) if rules else shape
+        shape = shape_of(self.pod["spec"], *_namespace_and_labels(self.pod))
+        rules = shape.peer is not None or any(pod_peer(pod).terms is not None for _, pod in self.bound)
+        return replace(shape, peer=pod_peer(self.pod)) if rules else shape
 
     def table(self) -> NodeTable:
         table = NodeTable()
@@ -44,16 +44,16 @@ class Cluster:
         for node in self.nodes:
             table.put(node_facts(node))
         for name, pod in self.bound:
-            table.add_pods(name, shape_of(pod["spec"], *_identity(pod)), the_peer(pod))
+            table.add_pods(name, shape_of(pod["spec"], *_namespace_and_labels(pod)), pod_peer(pod))
         return table
 
 
-def the_peer(pod: Manifest) -> Peer:
-    peer = peer_of(pod["spec"], *_identity(pod))
+def pod_peer(pod: Manifest) -> Peer:
+    peer = peer_of(pod["spec"], *_namespace_and_labels(pod))
     return replace(peer, leaving="deletionTimestamp" in pod.get("metadata", {}))
 
 
-def _identity(pod: Manifest) -> tuple[str, dict[str, str]]:
+def _namespace_and_labels(pod: Manifest) -> tuple[str, dict[str, str]]:
     metadata = pod.get("metadata", {})
     return metadata.get("namespace", "default"), metadata.get("labels", {})
 
@@ -109,12 +109,12 @@ IMAGES = [
 ]
 
 
-def some(draw: Random, values: list[Any], most: int = 2) -> list[Any]:
+def random_subset(draw: Random, values: list[Any], most: int = 2) -> list[Any]:
     """Some of `values`, each at most once, often none."""
     return draw.sample(values, max(0, draw.randint(-1, most)))
 
 
-def amounts(draw: Random, of: dict[str, list[str]], huge: bool) -> Manifest:
+def random_amounts(draw: Random, of: dict[str, list[str]], huge: bool) -> Manifest:
     """A resource list with any of the resources in `of`."""
     named = [name for name in of if draw.random() < 0.7]
     return {name: draw.choice(HUGE if huge and draw.random() < 0.15 else of[name]) for name in named}
@@ -126,10 +126,10 @@ def some_node(draw: Random, huge: bool) -> Manifest:
     allocatable = {"cpu": "4", "memory": "8Gi", "pods": "110"}
     return {
         "metadata": {"labels": {key: value for key, value in labels.items() if value}},
-        "spec": {"taints": some(draw, TAINTS), "unschedulable": draw.random() < 0.1},
+        "spec": {"taints": random_subset(draw, TAINTS), "unschedulable": draw.random() < 0.1},
         "status": {
-            "allocatable": allocatable | amounts(draw, offered, huge),
-            "images": some(draw, IMAGES),
+            "allocatable": allocatable | random_amounts(draw, offered, huge),
+            "images": random_subset(draw, IMAGES),
         },
     }
 
@@ -143,15 +143,15 @@ def some_container(draw: Random, huge: bool) -> Manifest:
     return {
         "name": "main",
         "image": draw.choice(["app", "app:1", "registry:5000/tool"]),
-        "resources": {"requests": amounts(draw, requests, huge)},
-        "ports": some(draw, PORTS) if draw.random() < 0.3 else [],
+        "resources": {"requests": random_amounts(draw, requests, huge)},
+        "ports": random_subset(draw, PORTS) if draw.random() < 0.3 else [],
     }
 
 
 def some_term(draw: Random) -> Manifest:
     return {
-        "matchExpressions": some(draw, EXPRESSIONS),
-        "matchFields": some(draw, FIELDS) if draw.random() < 0.4 else [],
+        "matchExpressions": random_subset(draw, EXPRESSIONS),
+        "matchFields": random_subset(draw, FIELDS) if draw.random() < 0.4 else [],
     }
 
 
@@ -180,7 +180,7 @@ def some_pod(draw: Random, huge: bool) -> Manifest:
     if draw.random() < 0.2:
         spec["resources"] = {"requests": draw.choice([{"cpu": "2"}, {"memory": "2Gi"}])}
     if draw.random() < 0.5:
-        spec["tolerations"] = some(draw, TOLERATIONS)
+        spec["tolerations"] = random_subset(draw, TOLERATIONS)
     if draw.random() < 0.1:
         spec["nodeSelector"] = {ZONE: "a"}
     if draw.random() < 0.5:
@@ -218,7 +218,7 @@ def some_pod_term(draw: Random) -> Manifest:
 def some_pod_rules(draw: Random) -> Manifest:
     """Any of podAffinity and podAntiAffinity, with few required terms: most pods should fit somewhere."""
     rules: Manifest = {}
-    for kind in some(draw, ["podAffinity", "podAntiAffinity"]):
+    for kind in random_subset(draw, ["podAffinity", "podAntiAffinity"]):
         rules[kind] = {
             REQUIRED: [some_pod_term(draw) for _ in range(draw.choice([0, 0, 1, 1, 2]))],
             PREFERRED: [
@@ -238,7 +238,7 @@ def some_constraint(draw: Random) -> Manifest:
     }
     if draw.random() < 0.2 and constraint["whenUnsatisfiable"] == "DoNotSchedule":
         constraint["minDomains"] = draw.randint(1, 4)
-    for policy in some(draw, ["nodeAffinityPolicy", "nodeTaintsPolicy"]):
+    for policy in random_subset(draw, ["nodeAffinityPolicy", "nodeTaintsPolicy"]):
         constraint[policy] = draw.choice(["Honor", "Ignore"])
     if draw.random() < 0.15:
         constraint["matchLabelKeys"] = ["app"]
@@ -269,7 +269,7 @@ NODES = {huge: [some_node(Random(seed), huge) for seed in range(200)] for huge i
 PODS = {huge: [some_pod(Random(seed), huge) for seed in range(600)] for huge in (False, True)}
 NEIGHBOURS = [some_neighbour(Random(seed)) for seed in range(1000)]
 LIVING = [pod for pod in NEIGHBOURS if "deletionTimestamp" not in pod["metadata"]]
-"""Those of them that can be placed: nobody is while it is being deleted."""
+"""The neighbours that can be placed, since they are not being deleted."""
 
 
 def pods() -> st.SearchStrategy[Manifest]:
@@ -284,7 +284,7 @@ def clusters(draw: st.DrawFn, *, huge: bool = False) -> Cluster:
     others = draw(st.lists(st.sampled_from(PODS[huge]), max_size=3))
     places = st.tuples(st.sampled_from(NAMES), st.sampled_from([wanted, *others]))
     return Cluster(
-        nodes=[named(kind, name) for kind, name in zip(kinds, NAMES, strict=False)],
+        nodes=[with_name(kind, name) for kind, name in zip(kinds, NAMES, strict=False)],
         bound=draw(st.lists(places, max_size=12)),
         pod=wanted,
     )
@@ -297,7 +297,7 @@ def crowded_clusters(draw: st.DrawFn) -> Cluster:
     wanted = draw(st.sampled_from(LIVING))
     others = draw(st.lists(st.sampled_from(NEIGHBOURS), max_size=4))
     places = st.tuples(st.sampled_from(NAMES), st.sampled_from([wanted, *others]))
-    hosts = [named(kind, name) for kind, name in zip(kinds, NAMES, strict=False)]
+    hosts = [with_name(kind, name) for kind, name in zip(kinds, NAMES, strict=False)]
     for host in hosts:
         if draw(st.integers(0, 5)):
             host["metadata"]["labels"] = {**host["metadata"]["labels"], HOST: host["metadata"]["name"]}
@@ -309,5 +309,5 @@ def crowded_clusters(draw: st.DrawFn) -> Cluster:
     )
 
 
-def named(kind: Manifest, name: str) -> Manifest:
+def with_name(kind: Manifest, name: str) -> Manifest:
     return kind | {"metadata": kind["metadata"] | {"name": name}}

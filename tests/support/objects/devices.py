@@ -55,7 +55,7 @@ def claim(name: str, *requests: Manifest | list[Manifest], **devices: Any) -> Ma
     return resource("ResourceClaim", name, devices={"requests": named, **devices})
 
 
-def holding(name: str, held: str, **result: Any) -> Manifest:
+def allocated(name: str, held: str, **result: Any) -> Manifest:
     """A claim which has the device `held` of n1."""
     results = [{"request": "r0", "driver": DRIVER, "pool": "n1", "device": held, **result}]
     term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["n1"]}]}

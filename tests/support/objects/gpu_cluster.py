@@ -42,7 +42,7 @@ class GpuCluster(MemoryCluster):
         return self.run(0)
 
     def run(self, seconds):
-        """All that is due within so many seconds, each thing at its time."""
+        """Run all that is due within `seconds`, each at its time, and check the invariants."""
         end = self.now + seconds * SECOND
         while True:
             self.run_kubelet_and_controllers().decide()

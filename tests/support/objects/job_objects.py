@@ -13,7 +13,7 @@ _KINDS = {
 }
 
 
-def made(kind, name="train", /, *, by=None, status=None, labels=None, **spec):
+def new_job(kind, name="train", /, *, by=None, status=None, labels=None, **spec):
     """An object of a kind with a reader. `Job-volcano` is that of Volcano."""
     known = _KINDS[kind]
     found = thing(known.name, name, api=known.api_version, spec=spec, status=status or {})
@@ -41,7 +41,7 @@ def condition(kind, reason=""):
 
 
 def batch_job(name="train", /, **fields):
-    return made("Job", name, **{"template": TEMPLATE, **fields})
+    return new_job("Job", name, **{"template": TEMPLATE, **fields})
 
 
 def replicated(name, replicas, parallelism=2, **fields):

@@ -35,7 +35,7 @@ def job_of_set(name: str, size: int, *, index: int = 0, replicas: int = 1) -> Un
         _pod(f"{own}-{n}", job, {**labels, "batch.kubernetes.io/job-completion-index": str(n)}, 1)
         for n in range(size)
     )
-    return Unit(job, _exclusive(leader, f"{JOB_SET}/job-key"), later)
+    return Unit(job, _with_exclusive_topology(leader, f"{JOB_SET}/job-key"), later)
 
 
 def group_of_set(name: str, size: int, *, index: int = 0, leader_gpus: int = 1) -> Unit:
@@ -56,7 +56,7 @@ def group_of_set(name: str, size: int, *, index: int = 0, leader_gpus: int = 1) 
     ]
     for each in pods:
         each["metadata"]["annotations"] = {f"{LWS}/size": str(size)}
-    return Unit(job, _exclusive(pods[0], f"{LWS}/group-key"), pods[1:])
+    return Unit(job, _with_exclusive_topology(pods[0], f"{LWS}/group-key"), pods[1:])
 
 
 def _spec(gpus: int) -> Manifest:
@@ -79,6 +79,6 @@ def _pod(name: str, owner: Manifest, labels: dict[str, str], gpus: int) -> Manif
     return made
 
 
-def _exclusive(leader: Manifest, label: str) -> Manifest:
+def _with_exclusive_topology(leader: Manifest, label: str) -> Manifest:
     domains = ExclusiveDomains(RACK, label, "unit", 1, "", begun=((leader["metadata"]["labels"][label], 1),))
     return {**leader, "spec": next(with_domain_affinity(domains, {}, leader["spec"]))[1]}

@@ -56,8 +56,8 @@ class TwoMinds(NodeFilter):
         return ~super().refused_nodes(columns, shape)
 
 
-def enabling(score):
-    """The default weight, as a user would begin."""
+def config_with(score):
+    """Return a configuration that enables `score` with the default weight."""
     return configuration(profiles=[{"plugins": {"score": {"enabled": [{"name": score.name}]}}}])
 
 

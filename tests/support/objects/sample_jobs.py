@@ -3,7 +3,7 @@
 from typing import NamedTuple
 
 from ganger.testing.manifests import GPU
-from support.objects.job_objects import made, owned
+from support.objects.job_objects import new_job, owned
 from support.questions.creating import spec_of, thing
 
 
@@ -37,7 +37,7 @@ def with_own_pods(job, size, gpus, prefix="train"):
     return SampleJob([job], [*pods_of(job, numbered(prefix, size), gpus)])
 
 
-def above(job, inner, *needed):
+def owning(job, inner, *needed):
     """`job`, which makes the job of `inner`."""
     return SampleJob([*needed, job], [owned(inner.written[-1], job), *inner.children])
 
@@ -47,32 +47,32 @@ def job_spec(size, gpus):
 
 
 def batch_job(size, gpus, name="train"):
-    return with_own_pods(made("Job", name, **job_spec(size, gpus)), size, gpus, name)
+    return with_own_pods(new_job("Job", name, **job_spec(size, gpus)), size, gpus, name)
 
 
 def cron_job(size, gpus):
-    job = made("CronJob", schedule="0 0 * * *", jobTemplate={"spec": job_spec(size, gpus)})
-    return above(job, batch_job(size, gpus, "train-29453760"))
+    job = new_job("CronJob", schedule="0 0 * * *", jobTemplate={"spec": job_spec(size, gpus)})
+    return owning(job, batch_job(size, gpus, "train-29453760"))
 
 
 def service(kind, size, gpus, name="train", **spec):
     selector, template = {"matchLabels": {"app": "train"}}, template_of(gpus, "Always")
-    job = made(kind, name, replicas=size, selector=selector, template=template, **spec)
+    job = new_job(kind, name, replicas=size, selector=selector, template=template, **spec)
     return with_own_pods(job, size, gpus, name)
 
 
 def deployment(size, gpus):
-    return above(service("Deployment", size, gpus).written[0], service("ReplicaSet", size, gpus, "train-5d"))
+    return owning(service("Deployment", size, gpus).written[0], service("ReplicaSet", size, gpus, "train-5d"))
 
 
 def job_set(size, gpus):
-    job = made("JobSet", replicatedJobs=[{"name": "node", "template": {"spec": job_spec(size, gpus)}}])
-    return above(job, batch_job(size, gpus, "train-node-0"))
+    job = new_job("JobSet", replicatedJobs=[{"name": "node", "template": {"spec": job_spec(size, gpus)}}])
+    return owning(job, batch_job(size, gpus, "train-node-0"))
 
 
 def leader_worker_set(size, gpus):
     group = {"size": size, "workerTemplate": template_of(gpus, "Always")}
-    job = above(made("LeaderWorkerSet", leaderWorkerTemplate=group), service("StatefulSet", 1, gpus))
+    job = owning(new_job("LeaderWorkerSet", leaderWorkerTemplate=group), service("StatefulSet", 1, gpus))
     workers = service("StatefulSet", size - 1, gpus, "train-0", podManagementPolicy="Parallel")
     return SampleJob(
         job.written, [*job.children, owned(*workers.written, job.children[-1]), *workers.children]
@@ -81,7 +81,7 @@ def leader_worker_set(size, gpus):
 
 def replica_specs(kind, field):
     def sample(size, gpus):
-        job = made(kind, **{field: {"Worker": {"replicas": size, "template": template_of(gpus)}}})
+        job = new_job(kind, **{field: {"Worker": {"replicas": size, "template": template_of(gpus)}}})
         return with_own_pods(job, size, gpus, "train-worker")
 
     return sample
@@ -104,8 +104,8 @@ def step(name, ancestor=None, resources=None, **fields):
 
 def train_job(size, gpus):
     trainer = {"numNodes": size, "resourcesPerNode": {"limits": {GPU: gpus}}}
-    return above(
-        made("TrainJob", runtimeRef={"name": "torch"}, trainer=trainer), job_set(size, gpus), runtime()
+    return owning(
+        new_job("TrainJob", runtimeRef={"name": "torch"}, trainer=trainer), job_set(size, gpus), runtime()
     )
 
 
@@ -115,7 +115,7 @@ def ray_spec(size, gpus):
 
 
 def ray_cluster(size, gpus, name="train"):
-    job = made("RayCluster", name, **ray_spec(size, gpus))
+    job = new_job("RayCluster", name, **ray_spec(size, gpus))
     head = pods_of(job, [f"{name}-head-x"], gpus, **{"ray.io/node-type": "head"})
     workers = pods_of(job, numbered(f"{name}-gpu-worker", size, 1), gpus, **{"ray.io/group": "gpu"})
     return SampleJob([job], [*head, *workers])
@@ -123,15 +123,15 @@ def ray_cluster(size, gpus, name="train"):
 
 def on_ray(kind, field, **spec):
     def sample(size, gpus):
-        job = made(kind, **{field: ray_spec(size, gpus)}, **spec)
-        return above(job, ray_cluster(size, gpus, "train-x7k2p"))
+        job = new_job(kind, **{field: ray_spec(size, gpus)}, **spec)
+        return owning(job, ray_cluster(size, gpus, "train-x7k2p"))
 
     return sample
 
 
 def spark_application(size, gpus):
     pod = {"gpu": {"name": GPU, "quantity": gpus}}
-    job = made("SparkApplication", driver=pod, executor=pod | {"instances": size - 1})
+    job = new_job("SparkApplication", driver=pod, executor=pod | {"instances": size - 1})
     driver = pods_of(job, ["train-driver"], gpus, **{"spark-role": "driver"})
     executors = pods_of(job, numbered("train-exec", size, 1), gpus, **{"spark-role": "executor"})
     return SampleJob([job], [*driver, *executors])
@@ -139,13 +139,13 @@ def spark_application(size, gpus):
 
 def volcano_job(size, gpus):
     tasks = [{"name": "worker", "replicas": size, "template": template_of(gpus)}]
-    job = made("Job-volcano", tasks=tasks, schedulerName="default-scheduler")
+    job = new_job("Job-volcano", tasks=tasks, schedulerName="default-scheduler")
     return with_own_pods(job, size, gpus, "train-worker")
 
 
 def app_wrapper(size, gpus):
     wrapped = {key: value for key, value in job_set(size, gpus).written[0].items() if key != "status"}
-    return above(made("AppWrapper", components=[{"template": wrapped}]), job_set(size, gpus))
+    return owning(new_job("AppWrapper", components=[{"template": wrapped}]), job_set(size, gpus))
 
 
 OWN_KIND = "ElasticJob.elastic.example.com"

@@ -13,8 +13,8 @@ from ganger.domain.kube.times import rfc3339
 from ganger.testing.actions import TOLERATION
 from ganger.testing.manifests import priority_class
 from ganger.testing.strategies import DEDICATED_TAINT, PREFER_NO_SCHEDULE_TAINT, ZONE
-from support.objects.books import MemoryCluster
 from support.objects.build import Manifest, composite, group, node, pod
+from support.objects.memory_clusters import MemoryCluster
 
 CLASSES = {"low": 10, "mid": 20, "high": 30}
 RANKS = ("low", "mid", "high")
@@ -28,7 +28,7 @@ PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
 
 
 class SmallCluster:
-    """What comes into a cluster and happens to it, drawn from `random`.
+    """The objects of a cluster and their changes, drawn from `random`.
 
     Where memory is `scarce`, a rack can be asked for more than it has by Pods that do not request any.
     """
@@ -46,7 +46,7 @@ class SmallCluster:
         self.apply([self._node(name) for name in self.names])
 
     def apply(self, manifests: list[Manifest]) -> bool:
-        """Ask for `manifests`; whether that was granted."""
+        """Apply `manifests`. Return whether they were admitted."""
         try:
             self.book.apply(manifests)
         except Refused:
@@ -72,8 +72,8 @@ class SmallCluster:
         for _ in range(self.random.choice((0, 0, 1, 2))):
             self.apply([self._budget()])
 
-    def come(self) -> None:
-        """Somebody who wants to run."""
+    def add_job(self) -> None:
+        """Submit a random Pod, gang or tree."""
         random, rank = self.random, self.random.choice(("low", "mid", "high", "high", "never"))
         match random.randrange(6):
             case 0:
@@ -88,12 +88,11 @@ class SmallCluster:
             del made[random.randrange(len(made))]
         self.apply(made)
 
-    def happen(self) -> None:
-        """Something else."""
+    def random_change(self) -> None:
         random, state = self.random, self.book.state
         match random.randrange(12):
             case 0 | 1 | 2:
-                self.come()
+                self.add_job()
             case 3 | 4 if state.pods:
                 self.delete("Pod", random.choice(sorted(state.pods)))
             case 5 | 6:
@@ -103,9 +102,9 @@ class SmallCluster:
             case 8 if state.groups:
                 self._change_minimum(random.choice(sorted(state.groups)))
             case 9 if state.composites:
-                self._move(random.choice(sorted(state.composites)))
+                self._reparent_composite(random.choice(sorted(state.composites)))
             case 10 if state.pods:
-                self._end(random.choice(sorted(state.pods)))
+                self._end_pod(random.choice(sorted(state.pods)))
             case _:
                 self.book.wait(random.choice((1, 7, 400)))
 
@@ -115,7 +114,7 @@ class SmallCluster:
             found["spec"]["schedulingPolicy"] = {"gang": {"minCount": self.random.randint(1, 3)}}
             self.apply([found])
 
-    def _move(self, key: str) -> None:
+    def _reparent_composite(self, key: str) -> None:
         """Delete a composite, mostly to make it again, without or with another parent."""
         found = self.book.stored("CompositePodGroup", key)
         assert found is not None
@@ -129,7 +128,7 @@ class SmallCluster:
             made = composite(name)
             self.apply([{**made, "spec": spec}])
 
-    def _end(self, key: str) -> None:
+    def _end_pod(self, key: str) -> None:
         found = self.book.stored("Pod", key)
         assert found is not None
         if found["spec"].get("nodeName"):
@@ -176,8 +175,7 @@ class SmallCluster:
             "status": status,
         }
 
-    def _like(self) -> Manifest:
-        """What all Pods of a group may have in common."""
+    def _shared_pod_fields(self) -> Manifest:
         random = self.random
         like: Manifest = {
             "cpu": random.choice(("500m", "1", "1", "2")),
@@ -190,10 +188,10 @@ class SmallCluster:
         if random.random() < 0.08:
             like["nodeSelector"] = {ZONE: random.choice("ab")}
         if random.random() < self.rules:
-            like |= self._rule()
+            like |= self._inter_pod_rule()
         return like
 
-    def _rule(self) -> Manifest:
+    def _inter_pod_rule(self) -> Manifest:
         random = self.random
         selector, key = {"matchLabels": {"app": random.choice(APPS)}}, random.choice((HOST, ZONE, RACK))
         if random.random() < 0.4:
@@ -210,7 +208,7 @@ class SmallCluster:
         self, rank: str, *, name: str = "", runs: bool = False, like: Manifest | None = None, **more: str
     ) -> Manifest:
         random = self.random
-        like = self._like() if like is None else like
+        like = self._shared_pod_fields() if like is None else like
         where = random.choice(self.names) if runs and random.random() < 0.9 else None
         made = pod(
             name or f"s{self._number()}",
@@ -228,7 +226,7 @@ class SmallCluster:
             made["spec"]["schedulingGates"] = [{"name": "example.com/wait"}]
         return made
 
-    def _spec(self, rank: str) -> Manifest:
+    def _group_spec(self, rank: str) -> Manifest:
         random = self.random
         spec: Manifest = {"priorityClassName": rank}
         spec["disruptionMode"] = random.choice(({"single": {}}, {"single": {}}, {"all": {}}))
@@ -239,11 +237,11 @@ class SmallCluster:
     def _gang(self, rank: str, *, runs: bool = False, parent: str | None = None) -> list[Manifest]:
         random = self.random
         name, size = f"g{self._number()}", random.randint(0 if parent else 1, 4)
-        spec = self._spec(rank)
+        spec = self._group_spec(rank)
         if parent is not None:
             spec["parentCompositePodGroupName"] = parent
             spec["workloadRef"] = {"workloadName": "job", "templateName": "leaf"}
-        like = self._like() if random.random() < 0.6 else None
+        like = self._shared_pod_fields() if random.random() < 0.6 else None
         late = random.random() < 0.1
         pods = [
             self._pod(
@@ -264,7 +262,7 @@ class SmallCluster:
         name, children = f"c{self._number()}", random.randint(1, 3 if level == 1 else 2)
         if random.random() < 0.02:
             rank = random.choice(RANKS)
-        spec = self._spec(rank)
+        spec = self._group_spec(rank)
         if parent is not None:
             spec["parentCompositePodGroupName"] = parent
         made = [composite(name, random.choice((None, *range(1, children + 1))), **spec)]
@@ -281,10 +279,10 @@ def play(random: Random, book: MemoryCluster, *, scarce: bool = False) -> None:
     cluster = SmallCluster(random, book, scarce=scarce)
     cluster.fill()
     for _ in range(random.randint(1, 3)):
-        cluster.come()
+        cluster.add_job()
     book.settle()
     for _ in range(random.randint(0, 5)):
-        cluster.happen()
+        cluster.random_change()
         if random.random() < 0.6:
             book.settle()
     book.settle()

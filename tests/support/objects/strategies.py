@@ -10,15 +10,15 @@ from ganger.testing import strategies as everything
 from ganger.testing.actions import Action, perform
 from ganger.testing.manifests import priority_class
 from ganger.testing.strategies import CLASSES, GROUPS, actions, node_manifests
-from support.objects.books import MemoryCluster
 from support.objects.build import Manifest, MemoryLog, composite, event_for_manifest, group, pod
+from support.objects.memory_clusters import MemoryCluster
 
 __all__ = [
     "CLASSES",
     "Action",
     "ForestStep",
     "actions",
-    "books",
+    "default_clusters",
     "forests",
     "logs",
     "node_manifests",
@@ -28,8 +28,8 @@ __all__ = [
 ]
 
 
-def books(*, min_size: int = 0, max_size: int = 40) -> st.SearchStrategy[MemoryCluster]:
-    """Clusters by the default profile, of which many properties tell."""
+def default_clusters(*, min_size: int = 0, max_size: int = 40) -> st.SearchStrategy[MemoryCluster]:
+    """Return a strategy of clusters with the default scheduler profile."""
     return everything.memory_clusters(min_size=min_size, max_size=max_size, asked=actions())
 
 
@@ -75,7 +75,7 @@ def forests(*, min_size: int = 25, max_size: int = 60) -> st.SearchStrategy[list
 
 
 def take_step(story: MemoryLog, step: ForestStep, uid: str) -> None:
-    """Append what `step` comes to; nothing where it would change what cannot change."""
+    """Append the event of `step`, unless it would change an immutable field."""
     key = f"default/{step.name}"
     of = step.name.partition("-")[0]
     pods = story.state.pods
@@ -87,21 +87,23 @@ def take_step(story: MemoryLog, step: ForestStep, uid: str) -> None:
         else:
             gates = ["a/b"] if step.goes and not step.bound else []
             made = pod(step.name, group=of, node="n" if step.bound else None, gates=gates)
-            story.append(event_for_manifest(_named(made, uid, step.born)))
+            story.append(event_for_manifest(_with_identity(made, uid, step.born)))
         return
     known = story.state.groups_of(step.kind).get(key)
     parent = {"parentCompositePodGroupName": step.parent} if step.parent else {}
     build = composite if step.kind == "CompositePodGroup" else group
     if known is None:
-        story.append(event_for_manifest(_named(build(step.name, step.need, **parent), uid, step.born)))
+        story.append(
+            event_for_manifest(_with_identity(build(step.name, step.need, **parent), uid, step.born))
+        )
     elif step.goes:
         story.append(ev.PAYLOADS[f"{step.kind}Deleted"](key=key, uid=known.uid))
     elif step.kind == "PodGroup" and known.policy == "gang":
         same = {"parentCompositePodGroupName": known.parent} if known.parent else {}
         changed = group(step.name, step.need or 1, **same)
-        story.append(event_for_manifest(_named(changed, known.uid, step.born), "Updated"))
+        story.append(event_for_manifest(_with_identity(changed, known.uid, step.born), "Updated"))
 
 
-def _named(manifest: Manifest, uid: str, born: int) -> Manifest:
+def _with_identity(manifest: Manifest, uid: str, born: int) -> Manifest:
     created = f"2026-01-01T00:00:0{born}Z"
     return {**manifest, "metadata": {**manifest["metadata"], "uid": uid, "creationTimestamp": created}}

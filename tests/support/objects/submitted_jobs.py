@@ -22,7 +22,7 @@ def job(pods, gpus, *, of_job=(), of_pods=(), own=(), **fields):
     return thing("batch/v1", "Job", "train", spec, **dict(of_job))
 
 
-def single(name, gpus, *, scheduler=None, **metadata):
+def lone_pod(name, gpus, *, scheduler=None, **metadata):
     return thing("v1", "Pod", name, spec_of(gpus, schedulerName=scheduler), **metadata)
 
 
@@ -99,4 +99,4 @@ POLICIES = [
     (limit_range(max="4Gi"), OUTSIDE),
     (limit_range(min="6Gi"), OUTSIDE),
 ]
-"""What each says to two claims of 5Gi."""
+"""Each policy, with the code of its finding for two claims of 5Gi."""

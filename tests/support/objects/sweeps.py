@@ -15,7 +15,7 @@ def as_sweep(objects, copies):
         own = _owned_by(top, objects)
         if "uid" in top["metadata"] and not any((each.get("spec") or {}).get("nodeName") for each in own):
             for number in range(copies):
-                result += _renamed(own, top["metadata"]["name"], f"c{number}")
+                result += _renamed_copies(own, top["metadata"]["name"], f"c{number}")
     return result
 
 
@@ -23,17 +23,17 @@ def _owned_by(top, objects):
     own = [top]
     for owner in own:
         uid = owner["metadata"].get("uid")
-        own += [each for each in objects if uid in _about(each) and each not in own]
+        own += [each for each in objects if uid in _referenced_uids(each) and each not in own]
     return own
 
 
-def _about(manifest):
+def _referenced_uids(manifest):
     subject = manifest.get("involvedObject") or manifest.get("regarding")
     references = [subject] if subject else manifest["metadata"].get("ownerReferences") or ()
     return [each["uid"] for each in references if "uid" in each]
 
 
-def _renamed(own, name, mark):
+def _renamed_copies(own, name, mark):
     """The name of the job is part of the names of its objects, and of labels and messages."""
     uids = sorted(
         {each["metadata"]["uid"] for each in own if "uid" in each["metadata"]}, key=len, reverse=True

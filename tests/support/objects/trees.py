@@ -1,4 +1,4 @@
-"""Trees of groups for tests, and what they say once they have been decided."""
+"""Trees of groups for tests, and their conditions after a decision."""
 
 from ganger.testing.manifests import child_composite, group_with_pods, topology_constraint
 from support.objects.build import Manifest, MemoryLog

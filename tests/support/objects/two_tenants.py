@@ -58,7 +58,7 @@ def _steps(api: Api) -> Iterator[object]:
     apart = {"matchExpressions": [{"key": "app", "operator": "In", "values": ["web", "zzdb"]}]}
     term = {"labelSelector": apart, "namespaceSelector": {}, "topologyKey": HOST}
     repels = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
-    stuck = _theirs("zzstuck", 4, "n2", terminationGracePeriodSeconds=0)
+    stuck = _their_pod("zzstuck", 4, "n2", terminationGracePeriodSeconds=0)
     stuck["metadata"]["finalizers"] = ["zzcorp.example/keep"]
     yield cluster.apply(
         [
@@ -66,41 +66,41 @@ def _steps(api: Api) -> Iterator[object]:
             *(node(name, labels={HOST: name}) for name in ("n1", "n2", "n3")),
             priority_class("high", 100),
             budget("zzbudget", namespace=THEIRS, labels={"app": "zzapp"}, minAvailable=1),
-            _theirs("zzholder", 6, "n1", affinity=repels),
+            _their_pod("zzholder", 6, "n1", affinity=repels),
             stuck,
             composite("zztree", 1, namespace=THEIRS),
-            group("zzleaf", 1, namespace=THEIRS, **_below("zztree")),
-            _theirs("zzmember", 4, "n2", group="zzleaf"),
-            _theirs("zzgated", 1, "n1", gates=["zzgate"]),
-            _theirs("zzlost", 1, "n1", group="zzmissing"),
-            _ours("victim", 8, "n3"),
+            group("zzleaf", 1, namespace=THEIRS, **_child_of("zztree")),
+            _their_pod("zzmember", 4, "n2", group="zzleaf"),
+            _their_pod("zzgated", 1, "n1", gates=["zzgate"]),
+            _their_pod("zzlost", 1, "n1", group="zzmissing"),
+            _our_pod("victim", 8, "n3"),
         ]
     )
     yield cluster.apply(
         [
             composite("tree", 1),
-            group("train", 1, **_below("tree")),
-            _ours("twin-0", 3, "n1", group="train"),
-            _ours("web", 1, "n1", labels={"app": "web"}),
-            _ours("urgent", 8, "n2", priorityClassName="high"),
+            group("train", 1, **_child_of("tree")),
+            _our_pod("twin-0", 3, "n1", group="train"),
+            _our_pod("web", 1, "n1", labels={"app": "web"}),
+            _our_pod("urgent", 8, "n2", priorityClassName="high"),
             group("zzrush", 1, namespace=THEIRS, priorityClassName="high"),
-            _theirs("zzrusher", 8, "n3", group="zzrush", priorityClassName="high"),
+            _their_pod("zzrusher", 8, "n3", group="zzrush", priorityClassName="high"),
         ]
     )
-    yield cluster.apply([_theirs("twin-0", 1, "n1"), _theirs("zzwaiter", 7, "n1")])
+    yield cluster.apply([_their_pod("twin-0", 1, "n1"), _their_pod("zzwaiter", 7, "n1")])
     yield cluster.delete([(POD, f"{THEIRS}/zzrusher"), (POD_GROUP, f"{THEIRS}/zzrush")], grace=0)
 
 
-def _below(parent: str) -> Manifest:
+def _child_of(parent: str) -> Manifest:
     return {"parentCompositePodGroupName": parent, "workloadRef": {"workloadName": "w", "templateName": "t"}}
 
 
-def _ours(name: str, cores: int, host: str, **fields: Any) -> Manifest:
+def _our_pod(name: str, cores: int, host: str, **fields: Any) -> Manifest:
     return pod(name, cpu=cores * 1000, nodeSelector={HOST: host}, **fields)
 
 
-def _theirs(name: str, cores: int, host: str, **fields: Any) -> Manifest:
-    made = _ours(name, cores, host, namespace=THEIRS, labels={"app": "zzapp"}, **fields)
+def _their_pod(name: str, cores: int, host: str, **fields: Any) -> Manifest:
+    made = _our_pod(name, cores, host, namespace=THEIRS, labels={"app": "zzapp"}, **fields)
     owner = {"apiVersion": "batch/v1", "kind": "Job", "name": f"zzjob{name}", "uid": "zzuid"}
     made["metadata"]["ownerReferences"] = [owner]
     return made

@@ -1,4 +1,4 @@
-"""A cluster of plain objects, for the tests of admission: what `World` asks, and keeping the answers."""
+"""A cluster of plain objects for the tests of admission. It implements `World` and stores the results."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -64,13 +64,13 @@ class Objects:
         )
 
     def create(self, manifest: Manifest, namespace: str | None = None) -> Admitted:
-        return self._keep(create(self, manifest, namespace=namespace, now=NOW, uid=self._uid()))
+        return self._store(create(self, manifest, namespace=namespace, now=NOW, uid=self._uid()))
 
     def update(self, manifest: Manifest, namespace: str | None = None) -> Admitted:
-        return self._keep(update(self, manifest, namespace=namespace))
+        return self._store(update(self, manifest, namespace=namespace))
 
     def apply(self, manifest: Manifest, namespace: str | None = None) -> Admitted:
-        return self._keep(apply(self, manifest, namespace=namespace, now=NOW, uid=self._uid()))
+        return self._store(apply(self, manifest, namespace=namespace, now=NOW, uid=self._uid()))
 
     def delete(self, kind: str, key: str, *, now: int = NOW, grace: int | None = None) -> Removal:
         removal = delete(self, kind_named(kind), key, now=now, grace=grace)
@@ -85,10 +85,10 @@ class Objects:
             self.stored[where] = removal.object
 
     def bind(self, key: str, node: str) -> None:
-        """What a binding does to a Pod."""
+        """Set the node of a Pod."""
         self.stored["Pod", key]["spec"]["nodeName"] = node
 
-    def _keep(self, admitted: Admitted) -> Admitted:
+    def _store(self, admitted: Admitted) -> Admitted:
         where = admitted.kind.name, admitted.key
         if admitted.change != "unchanged":
             self.versions[where] = self.versions.get(where, 0) + 1

@@ -11,16 +11,16 @@ from ganger.replay import decision_replayer
 from ganger.worker import atomic_commit
 
 
-def _one_less(minimum, scheduled, remaining):
+def _quorum_minus_one(minimum, scheduled, remaining):
     return check_quorum(max(minimum - 1, 1), scheduled, remaining)
 
 
 def gang_bound_below_its_minimum(patch):
-    patch.setattr(gang, "check_quorum", _one_less)
+    patch.setattr(gang, "check_quorum", _quorum_minus_one)
 
 
 def composite_bound_below_its_minimum(patch):
-    patch.setattr(group_tree, "check_quorum", _one_less)
+    patch.setattr(group_tree, "check_quorum", _quorum_minus_one)
 
 
 def gang_stays_gated(patch):
@@ -49,20 +49,20 @@ def youngest_first(patch):
     _negate_in_order(patch, 3, 4)
 
 
-def _commit_check(patch, check):
+def _patch_commit_check(patch, check):
     for module in (atomic_commit, decision_replayer):
         patch.setattr(module, "still_holds", check)
 
 
-def commit_check_says_yes(patch):
-    _commit_check(patch, lambda *_: True)
+def commit_check_always_passes(patch):
+    _patch_commit_check(patch, lambda *_: True)
 
 
 def commit_check_misses_new_pods(patch):
     def check(decision, event, state):
         return isinstance(event.payload, ev.PodAdded) or commit_check.is_still_valid(decision, event, state)
 
-    _commit_check(patch, check)
+    _patch_commit_check(patch, check)
 
 
 def reducer_ignores_node_updates(patch):

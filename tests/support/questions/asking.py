@@ -40,7 +40,7 @@ def case_of(objects: Iterable[Manifest], subject: str) -> Iterator[Case]:
 
 
 def answer(objects: Iterable[Manifest], subject: str, *, forks: int = 0) -> Explanation:
-    """What `why` says of `subject`. Remedies are tested if there are `forks` for that."""
+    """Return the answer of `why` for `subject`. Remedies are tested if there are `forks` for that."""
     with case_of(objects, subject) as case:
         return why_job(case.cluster, case.ref, now=case.now, budget=SearchBudget(forks) if forks else None)
 

@@ -23,7 +23,7 @@ Change = dict[str, Any]
 
 
 def recorded(name: str) -> list[Change]:
-    """What was recorded of another system, such as `kai/gang-fits`."""
+    """Return the recording of another system, such as `kai/gang-fits`."""
     return read_changes(next(FOREIGN.glob(f"{name}.jsonl*")))
 
 
@@ -51,7 +51,7 @@ def refused(manifest: dict[str, Any], message: str) -> dict[str, Any]:
 
 
 def as_listed(changes: Iterable[Change]) -> dict[str, Any]:
-    """What `kubectl get` would print after `changes`: objects by kind and name."""
+    """Return the List that `kubectl get` would print after `changes`, by kind and name."""
     there: dict[tuple[str, ...], dict[str, Any]] = {}
     for change in changes:
         body = change["object"]

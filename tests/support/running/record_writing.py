@@ -37,7 +37,7 @@ def seen(body: dict[str, Any], change: Change = "ADDED") -> Observation:
 
 
 def observations_of(changes: Iterable[dict[str, Any]]) -> list[Observation]:
-    """What a recorder gets of a recording."""
+    """Return the observations that a recorder gets of a recording."""
     found = (seen(each["object"], each["type"]) for each in changes if "object" in each)
     return [each for each in found if is_needed_kind(each.api_group, each.kind)]
 
@@ -52,6 +52,6 @@ def listed_pod(key: str, spec: dict[str, Any] | None = None, **metadata: Any) ->
     }
 
 
-def told(events: Iterable[Event]) -> list[str]:
+def event_keys(events: Iterable[Event]) -> list[str]:
     """Type and key of events about objects."""
     return [f"{type(each.payload).__name__} {getattr(each.payload, 'key', '')}" for each in events]

@@ -15,7 +15,7 @@ from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 from support.api_servers.scripted_api_server import write_kubeconfig
 from support.objects.build import group, node, pod
-from support.stores.growing import wait_for
+from support.stores.waiting import wait_for
 
 
 class Process:
@@ -28,13 +28,13 @@ class Process:
         return time.monotonic() + self.ahead_s
 
     def until(self, condition):
-        def holds():
+        def is_met():
             if self.task.done():
                 self.task.result()
             with self.cluster.lock:
                 return bool(condition(self.cluster.state))
 
-        wait_for(holds)
+        wait_for(is_met)
 
     def until_bound(self, *names):
         keys = [f"default/{name}" for name in names]

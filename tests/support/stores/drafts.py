@@ -1,4 +1,4 @@
-"""Drafts of events for tests of the store, which does not care what they say."""
+"""Drafts of events for tests of the store, which ignores their payloads."""
 
 from collections.abc import Sequence
 

@@ -29,7 +29,7 @@ class Postgres:
 
     def __init__(self, **settings: str) -> None:
         # The name is short: a socket's path has 107 bytes at most.
-        folder = Path(tempfile.mkdtemp(prefix="ganger-pg-", dir=_roomy_memory()))
+        folder = Path(tempfile.mkdtemp(prefix="ganger-pg-", dir=_memory_folder()))
         try:
             with warnings.catch_warnings():
                 warnings.simplefilter("ignore")  # the wheel's own, on machines without XDG_RUNTIME_DIR
@@ -118,8 +118,8 @@ def pgbouncer(postgres_url: str, *, sessions: int) -> Iterator[str]:
                 process.kill()
 
 
-def _roomy_memory() -> str | None:
-    """A folder in memory with room for a server and its databases, None if there is none."""
+def _memory_folder() -> str | None:
+    """Return a folder in memory with space for a server and its databases; None if there is none."""
     memory = "/dev/shm"
     roomy = os.access(memory, os.W_OK) and shutil.disk_usage(memory).free > 2 << 30
     return memory if roomy else None

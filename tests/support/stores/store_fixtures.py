@@ -80,19 +80,19 @@ def location(request: pytest.FixtureRequest) -> str:
 @pytest.fixture
 def store(location: str) -> Iterator[Store]:
     """An empty store of this test's own."""
-    yield from _opened(location)
+    yield from _open_then_close(location)
 
 
 @pytest.fixture
 def sqlite_store(sqlite_path: Path) -> Iterator[Store]:
-    """The same on SQLite alone."""
-    yield from _opened(str(sqlite_path))
+    """An empty SQLite store of this test's own."""
+    yield from _open_then_close(str(sqlite_path))
 
 
 @pytest.fixture
 def postgres_store(postgres_url: str) -> Iterator[Store]:
-    """The same on PostgreSQL alone."""
-    yield from _opened(postgres_url)
+    """An empty PostgreSQL store of this test's own."""
+    yield from _open_then_close(postgres_url)
 
 
 @pytest.fixture(scope="session", params=BACKENDS)
@@ -101,11 +101,11 @@ def shared_store(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPa
     if request.param == "sqlite":
         template = request.getfixturevalue("sqlite_template")
         path = shutil.copy(template, tmp_path_factory.mktemp("shared") / "ganger.db")
-        yield from _opened(str(path))
+        yield from _open_then_close(str(path))
         return
     postgres = request.getfixturevalue("postgres")
     with postgres.database(request.getfixturevalue("postgres_template")) as location:
-        yield from _opened(location)
+        yield from _open_then_close(location)
 
 
 @pytest.fixture(scope="session")
@@ -120,7 +120,7 @@ def log(new_log: Callable[[], EventLog]) -> EventLog:
     return new_log()
 
 
-def _opened(location: str) -> Iterator[Store]:
+def _open_then_close(location: str) -> Iterator[Store]:
     store = open_store(location, create=False, durable=False)
     yield store
     store.close()

@@ -19,7 +19,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 @pytest.fixture
 def golden(request: pytest.FixtureRequest) -> Callable[[str, str], None]:
-    """Holds a text against the golden file of a name, or writes that file."""
+    """Compares a text with the golden file of a name, or writes that file."""
 
     def check(name: str, text: str) -> None:
         path = FOLDER / f"{name}.txt"
@@ -32,7 +32,7 @@ def golden(request: pytest.FixtureRequest) -> Callable[[str, str], None]:
 
 @pytest.fixture
 def golden_block(request: pytest.FixtureRequest) -> GoldenBlock:
-    """Holds a text against the indented lines that follow a line of a file, or writes them there."""
+    """Compares a text with the indented lines that follow a line of a file, or writes them there."""
 
     def check(path: Path, after: str, text: str) -> None:
         whole = path.read_text(encoding="utf-8")

@@ -27,7 +27,7 @@ class NoCircles(Contract):
                 if all(len(path) > depth for path in paths):
                     first, second = (".".join(path[:depth]) for path in paths)
                     between_folders[first].add(second)
-        circles = list(filter(None, map(_circle_in, (imports, between_folders))))
+        circles = list(filter(None, map(_find_cycle, (imports, between_folders))))
         return ContractCheck(kept=not circles, metadata={"circles": circles})
 
     def render_broken_contract(self, check):
@@ -35,7 +35,7 @@ class NoCircles(Contract):
             output.print_error(" -> ".join(circle))
 
 
-def _circle_in(imports):
+def _find_cycle(imports):
     try:
         TopologicalSorter(imports).prepare()
     except CycleError as error:

@@ -1,4 +1,4 @@
-"""What a command makes once, and the tests would make thousands of times: each test process keeps it.
+"""Caches, for each test process, the setup that a command does once and the tests thousands of times.
 
 Processes which a test starts are not affected.
 """
@@ -40,16 +40,16 @@ class _CompiledStatements(dict):
 
 
 def _upgrade(connection: Connection, where: str) -> None:
-    """A new SQLite file gets what the migrations have made of the first one."""
+    """Give a new SQLite file the cached result of the migrations. Migrate any other database."""
     if connection.dialect.name != "sqlite" or inspect(connection).get_table_names():
         _migrate(connection, where)
         return
-    for statement in _migrated():
+    for statement in _migrated_schema_sql():
         connection.exec_driver_sql(statement)
 
 
 @cache
-def _migrated() -> list[str]:
+def _migrated_schema_sql() -> list[str]:
     with TemporaryDirectory() as folder:
         path = Path(folder, "ganger.db")
         engine = create_engine(f"sqlite:///{path}")

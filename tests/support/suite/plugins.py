@@ -54,13 +54,13 @@ class NeededMustRun:
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         if report.skipped and not hasattr(report, "wasxfail"):
-            self._note(report.nodeid, report.longrepr)
+            self._record_skip(report.nodeid, report.longrepr)
 
     def pytest_collectreport(self, report: pytest.CollectReport) -> None:
         if report.skipped:
-            self._note(report.nodeid, report.longrepr)
+            self._record_skip(report.nodeid, report.longrepr)
 
-    def _note(self, nodeid: str, longrepr: object) -> None:
+    def _record_skip(self, nodeid: str, longrepr: object) -> None:
         reason = longrepr[2] if isinstance(longrepr, tuple) else longrepr  # not the path of the checkout
         if any(word in f"{nodeid} {reason}".lower() for word in NEEDED):
             self.skipped.append(nodeid)
@@ -80,7 +80,7 @@ def pytest_collection_finish() -> None:
     gc.freeze()  # modules and tests stay to the end, so no collection of garbage needs to look through them
 
 
-def _keep_files_in_memory() -> None:
+def _use_memory_for_temp_files() -> None:
     """No test then waits for a disk. TMPDIR names another place."""
     has_room = os.access(MEMORY, os.W_OK) and shutil.disk_usage(MEMORY).free > 8 << 30
     if has_room and not os.statvfs(MEMORY).f_flag & os.ST_NOEXEC and "TMPDIR" not in os.environ:
@@ -118,7 +118,7 @@ def pytest_configure(config: pytest.Config) -> None:
     # A shell starts a background job with SIGINT ignored, and each process of a test would inherit that.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     gc.set_threshold(50_000)  # as the command and the server do
-    _keep_files_in_memory()
+    _use_memory_for_temp_files()
     config.addinivalue_line("markers", "sampled(every): outside CI, run the first case and one in `every`")
     config.addinivalue_line("markers", "slow: runs only in CI, or if it is chosen by name")
     if IN_CI:

@@ -26,11 +26,11 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "processes: starts a process, or uses one that a fixture starts")
     start = subprocess.Popen.__init__
 
-    def noting(self: subprocess.Popen, args: object, *more: Any, **options: Any) -> None:
+    def recording_init(self: subprocess.Popen, args: object, *more: Any, **options: Any) -> None:
         _started.append(str(args))
         start(self, args, *more, **options)
 
-    subprocess.Popen.__init__ = noting  # an audit hook would slow each `id` and `open` of all tests
+    subprocess.Popen.__init__ = recording_init  # an audit hook would slow each `id` and `open` of all tests
 
 
 def pytest_itemcollected(item: pytest.Function) -> None:
@@ -57,25 +57,25 @@ def pytest_runtest_logstart() -> None:
 @cache
 def _uses_any(function: object, names: frozenset[str]) -> bool:
     """Whether `function` names one of `names`, itself or through other code of the tests."""
-    seen, waiting = set(), list(_functions(function))
+    seen, waiting = set(), list(_functions_of_tests(function))
     while waiting:
         if (each := waiting.pop()) not in seen:
             seen.add(each)
-            if not names.isdisjoint(_names(each.__code__)):
+            if not names.isdisjoint(_names_in_code(each.__code__)):
                 return True
-            waiting += _used_by(each)
+            waiting += _functions_used_by(each)
     return False
 
 
 @cache
-def _used_by(function: FunctionType) -> list[FunctionType]:
-    names = _names(function.__code__)
+def _functions_used_by(function: FunctionType) -> list[FunctionType]:
+    names = _names_in_code(function.__code__)
     values = [function.__globals__.get(name) for name in names]
     values += [vars(each).get(name) for each in values if isinstance(each, ModuleType) for name in names]
-    return [used for each in values for used in _functions(each)]
+    return [used for each in values for used in _functions_of_tests(each)]
 
 
-def _functions(value: object) -> Iterator[FunctionType]:
+def _functions_of_tests(value: object) -> Iterator[FunctionType]:
     """`value` or its methods, without decorators, as far as they belong to the tests."""
     is_class = inspect.isclass(value)
     for each in [m for base in value.__mro__[:-1] for m in vars(base).values()] if is_class else [value]:
@@ -86,6 +86,6 @@ def _functions(value: object) -> Iterator[FunctionType]:
 
 
 @cache
-def _names(code: CodeType) -> frozenset[str]:
-    inner = (_names(each) for each in code.co_consts if isinstance(each, CodeType))
+def _names_in_code(code: CodeType) -> frozenset[str]:
+    inner = (_names_in_code(each) for each in code.co_consts if isinstance(each, CodeType))
     return frozenset(code.co_names).union(*inner)

@@ -22,7 +22,7 @@ SATURDAY = parse_rfc3339("2026-03-28T12:00:00Z")
         ("0 0 31 2 *", None),
     ],
 )
-def test_the_next_run(schedule, expected):
+def test_next_run_follows_the_cron_rules_of_kubernetes(schedule, expected):
     found = next_run_time(Section({"schedule": schedule}), SATURDAY)
     assert found == (expected and parse_rfc3339(f"2026-{expected}:00Z"))
 
@@ -30,6 +30,6 @@ def test_the_next_run(schedule, expected):
 @pytest.mark.parametrize(
     "schedule", ["", 5, "* * *", "0 0 32 * *", "0 0 1 13 *", "@every day", "TZ=../x @daily"]
 )
-def test_an_invalid_schedule_is_named(schedule):
+def test_next_run_raises_value_error_for_invalid_schedule(schedule):
     with pytest.raises(ValueError, match="schedule: "):
         next_run_time(Section({"schedule": schedule}), SATURDAY)

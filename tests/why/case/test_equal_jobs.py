@@ -37,18 +37,18 @@ def cluster(tmp_path):
         yield cluster
 
 
-def test_each_job_has_the_findings_of_why(cluster):
+def test_job_list_has_the_same_findings_as_why_for_each_job(cluster):
     jobs = unstarted_jobs(cluster, copy_state(cluster.state), cluster.state.at, None)
     assert len(jobs) == 9
     for each in jobs:
         ref, now = Ref(each.job.kind, each.job.namespace, each.job.name), cluster.state.at
         assert each.findings == why_job(cluster, ref, now=now, level=0).findings
-        single = why_job(cluster, ref, now=now)  # only that tells of the line, and of the users
+        single = why_job(cluster, ref, now=now)  # only that describes the jobs ahead, and the users
         assert (each.outlook, codes(each)) == (single.outlook, codes(single))
         assert set(each.findings[0].clauses) <= set(single.findings[0].clauses)
 
 
-def test_equal_jobs_are_checked_once_and_all_on_one_copy(cluster, monkeypatch):
+def test_job_list_checks_equal_jobs_once_and_copies_the_state_once(cluster, monkeypatch):
     calls, copy, run = [], State.fork, NoRoom.run
     monkeypatch.setattr(State, "fork", lambda state: calls.append("copy") or copy(state))
     monkeypatch.setattr(NoRoom, "run", lambda check, case: calls.append("check") or run(check, case))
@@ -65,7 +65,9 @@ def test_jobs_that_are_not_checked_in_time_are_counted(cluster, monkeypatch):
 
 @pytest.mark.parametrize("strategy", ["BestEffortFIFO", "StrictFIFO"])
 @pytest.mark.parametrize("has_free_quota", [False, True])
-def test_a_sweep_in_kueue_builds_one_tree_and_one_line(strategy, has_free_quota, tmp_path, monkeypatch):
+def test_listing_many_kueue_jobs_builds_quota_tree_and_cycles_at_most_once(
+    strategy, has_free_quota, tmp_path, monkeypatch
+):
     write_sweep(file := tmp_path / "sweep.json", 30, 1, strategy)
     objects = json.loads(file.read_text())["items"]
     objects = [each for each in objects if not (has_free_quota and "run-0" in each["metadata"]["name"])]

@@ -2,7 +2,7 @@
 
 import pytest
 
-from support.objects.job_objects import NODE, made, owned, pod
+from support.objects.job_objects import NODE, new_job, owned, pod
 from support.questions.asking import answer
 from support.questions.creating import CREATED, spec_of, thing
 
@@ -15,7 +15,7 @@ def queue(**spec):
 
 def gang(name, cpus, phase="Pending", **more):
     spec = spec_of({"cpu": str(cpus)}, schedulerName="volcano", **more)
-    job = made(
+    job = new_job(
         "Job-volcano", name, minAvailable=1, tasks=[{"name": "w", "replicas": 1, "template": {"spec": spec}}]
     )
     minimum = {"minMember": 1, "minResources": {"cpu": str(cpus)}, "minTaskMember": {"w": 1}}
@@ -41,7 +41,7 @@ def gang(name, cpus, phase="Pending", **more):
     return [job, group, refusal]
 
 
-def proved(told):
+def tested_remedies(told):
     return {each.kind: each for each in told.would_help if each.proved}
 
 
@@ -52,26 +52,26 @@ def proved(told):
         ([*gang("old", 40, "Running", nodeName="n"), *gang("train", 30)], "too full"),
     ],
 )
-def test_the_quota_that_volcano_blames_is_the_size_of_the_cluster(gangs, words):
+def test_volcano_quota_message_is_explained_as_cluster_too_small_or_full(gangs, words):
     told = answer([NODE, queue(), *gangs], TRAIN, forks=40)
     assert words in told.findings[0].summary
-    assert any(kind.startswith("addNode") for kind in proved(told))
+    assert any(kind.startswith("addNode") for kind in tested_remedies(told))
     assert not any(each.remains for each in told.would_help)
 
 
-def test_without_the_queues_a_remedy_is_neither_tested_nor_refuted():
+def test_remedies_stay_untested_when_volcano_queues_were_not_read():
     told = answer([NODE, *gang("train", 65)], TRAIN, forks=40)
     assert {(each.proved, each.remains) for each in told.would_help} == {(False, "")}
 
 
-def test_an_earlier_gang_without_pods_can_take_new_nodes():
+def test_add_nodes_remedy_lists_earlier_gang_without_pods_as_competitor():
     gangs = [*gang("old", 64, "Running", nodeName="n"), *gang("first", 64), *gang("train", 64)]
     told = answer([NODE, queue(), *gangs], TRAIN, forks=40)
-    nodes = proved(told)["addNodes"]
+    nodes = tested_remedies(told)["addNodes"]
     assert (nodes.change, nodes.rivals) == ("add a node like n", ("Job/team/first",))
 
 
-def test_the_gangs_ahead_can_take_a_raised_capability():
+def test_raise_capability_remedy_lists_earlier_gangs_as_competitors():
     gangs = [
         *gang("old", 8, "Running", nodeName="n"),
         *gang("first", 4),
@@ -79,24 +79,24 @@ def test_the_gangs_ahead_can_take_a_raised_capability():
         *gang("train", 2),
     ]
     told = answer([NODE, queue(capability={"cpu": "8"}), *gangs], TRAIN, forks=40)
-    raised = proved(told)["raiseQuota"]
+    raised = tested_remedies(told)["raiseQuota"]
     assert (raised.after, raised.rivals) == ("10", ("Job/team/first",))
     assert told.would_help[0].change == "wait for the end of Job old; it is 2nd in line"
 
 
-def test_a_gang_in_the_queue_that_fits_no_node_is_not_waited_for():
+def test_waiting_is_not_advised_behind_enqueued_gang_that_fits_no_node():
     gangs = [*gang("old", 8, "Inqueue", nodeSelector={"pool": "none"}), *gang("train", 2)]
     told = answer([NODE, queue(capability={"cpu": "8"}), *gangs], TRAIN, forks=40)
     assert "Job old cannot start" in told.findings[0].text
     assert [each.kind for each in told.would_help] == ["repairOtherJob", "raiseQuota", "delete"]
 
 
-def test_the_gangs_ahead_can_take_a_raised_limit_of_kai():
+def test_raise_kai_limit_remedy_lists_earlier_gangs_as_competitors():
     api = "scheduling.run.ai/v2"
     objects = [NODE, thing("Queue", "a", api=api, namespace="", spec={"resources": {"cpu": {"limit": 1000}}})]
     for name in ("first", "train"):
         member = thing("Pod", f"{name}-0", spec=spec_of({"cpu": "2"}, schedulerName="kai-scheduler"))
         member["metadata"]["annotations"] = {"pod-group-name": name}
         objects += (member, thing("PodGroup", name, api=f"{api}alpha2", spec={"minMember": 1, "queue": "a"}))
-    raised = proved(answer(objects, "PodGroup/team/train", forks=20))["raiseQuota"]
+    raised = tested_remedies(answer(objects, "PodGroup/team/train", forks=20))["raiseQuota"]
     assert (raised.after, raised.rivals) == ("2000", ("PodGroup/team/first",))

@@ -19,7 +19,7 @@ from support.objects.job_objects import (
     TEMPLATE,
     batch_job,
     condition,
-    made,
+    new_job,
     owned,
     pod,
     replicated,
@@ -30,9 +30,9 @@ from support.questions.creating import CREATED, thing
 from support.running.api_world import Api
 from support.running.observed import added, observed
 
-JOB_SET = made("JobSet", replicatedJobs=[replicated("w", 1)])
-CRON = made("CronJob", schedule="0 3 * * *", jobTemplate={"spec": {"template": TEMPLATE}})
-ORDERED = made("StatefulSet", replicas=2, template=TEMPLATE)
+JOB_SET = new_job("JobSet", replicatedJobs=[replicated("w", 1)])
+CRON = new_job("CronJob", schedule="0 3 * * *", jobTemplate={"spec": {"template": TEMPLATE}})
+ORDERED = new_job("StatefulSet", replicas=2, template=TEMPLATE)
 FLOW = thing("Workflow", "train", api="example.com/v1")
 QUEUED = {"kueue.x-k8s.io/queue-name": "gpus"}
 LATE = {"activeDeadlineSeconds": 5, "status": {"startTime": "2025-12-31T00:00:00Z"}}
@@ -43,7 +43,7 @@ LATE = {"activeDeadlineSeconds": 5, "status": {"startTime": "2025-12-31T00:00:00
     ("objects", "code", "status", "started"),
     [
         ([batch_job(suspend=True)], "suspended", "blocks", False),
-        ([made("Deployment", paused=True, template=TEMPLATE)], "suspended", "blocks", False),
+        ([new_job("Deployment", paused=True, template=TEMPLATE)], "suspended", "blocks", False),
         ([JOB_SET, batch_job("train-w-0", by=JOB_SET, suspend=True)], "childSuspended", "blocks", False),
         ([batch_job(status=condition("Failed", "BackoffLimitExceeded"))], "failed", "blocks", False),
         ([CRON, batch_job("train-1", by=CRON, status=condition("Failed"))], "childFailed", "blocks", False),
@@ -51,7 +51,7 @@ LATE = {"activeDeadlineSeconds": 5, "status": {"startTime": "2025-12-31T00:00:00
         ([batch_job(**LATE)], "deadlineExceeded", "blocks", False),
         ([batch_job(status=condition("Complete"))], "finished", "cleared", True),
         ([batch_job(parallelism=0)], "scaledToZero", "blocks", False),
-        ([made("Deployment", replicas=0, template=TEMPLATE)], "scaledToZero", "cleared", True),
+        ([new_job("Deployment", replicas=0, template=TEMPLATE)], "scaledToZero", "cleared", True),
         ([CRON], "noJobYet", "waits", False),
         ([batch_job(managedBy="kueue.x-k8s.io/multikueue")], "managedElsewhere", "unknown", None),
         ([batch_job()], "podsNotRead", "unknown", None),
@@ -59,7 +59,7 @@ LATE = {"activeDeadlineSeconds": 5, "status": {"startTime": "2025-12-31T00:00:00
         ([ORDERED, pod("train-0", ORDERED)], "podsNotMade", "waits", False),
     ],
 )
-def test_causes(objects, code, status, started):
+def test_each_controller_state_gives_its_finding_code_and_status(objects, code, status, started):
     told = answer([NODE, *objects], subject(objects[0]))
     assert [each for each in codes(told) if each[0].startswith("controller.")] == [
         (f"controller.{code}", status)
@@ -67,14 +67,14 @@ def test_causes(objects, code, status, started):
     assert told.started is started
 
 
-def test_a_job_that_kueue_holds_is_not_told_to_be_resumed():
+def test_job_suspended_by_kueue_gets_no_resume_remedy():
     told = answer([NODE, batch_job(suspend=True, labels=QUEUED)], "Job/team/train", forks=20)
     assert told.started is False
     assert "LocalQueue gpus" in told.findings[0].text
     assert "resume" not in [change.kind for change in told.would_help]
 
 
-def test_resuming_is_tested_and_has_a_command():
+def test_suspended_job_gets_tested_resume_remedy_with_kubectl_command():
     told = answer([NODE, batch_job(suspend=True)], "Job/team/train", forks=20)
     patch = """kubectl patch job.batch train --type=merge -p '{"spec":{"suspend":false}}' -n team"""
     assert [(each.kind, each.proved, each.commands) for each in told.would_help] == [
@@ -82,7 +82,7 @@ def test_resuming_is_tested_and_has_a_command():
     ]
 
 
-def cycle():
+def owner_cycle():
     first, second = batch_job(), batch_job("other")
     return [owned(first, second), owned(second, first)]
 
@@ -94,17 +94,17 @@ def cycle():
         ([batch_job(parallelism="two")], "spec.parallelism: Invalid value: 'two': must be a whole number"),
         ([batch_job(status={"startTime": "soon"})], "status.startTime: Invalid value: 'soon'"),
         ([batch_job() | {"apiVersion": "batch/v9"}], "its version v9 is unknown"),
-        (cycle(), "cycle"),
+        (owner_cycle(), "cycle"),
         ([pod("a", batch_job())], "Job train: it was not read"),
         ([batch_job("other"), pod("a", batch_job())], "Job train: it does not exist or was not saved"),
     ],
 )
-def test_the_answer_says_what_it_could_not_judge(objects, said):
+def test_invalid_or_unread_job_gives_unknown_finding_with_the_reason(objects, said):
     told = answer([NODE, *objects], "Job/team/train")
     assert any(said in each.text for each in told.findings if each.status == "unknown")
 
 
-def test_a_kind_without_reader_is_found_by_its_event():
+def test_job_of_unsupported_kind_is_found_through_its_event():
     about = {
         "apiVersion": "example.com/v1",
         "kind": "Workflow",
@@ -131,7 +131,7 @@ def test_a_kind_without_reader_is_found_by_its_event():
     assert "no luck" in [each.said.message for each in told.findings if each.said]
 
 
-def test_names_find_jobs_without_pods_and_after_deletion(tmp_path):
+def test_job_finder_resolves_names_of_podless_and_deleted_jobs(tmp_path):
     gone = batch_job("bygone", suspend=True)
     there = JOB_SET, batch_job("train-w-0", by=JOB_SET), batch_job("eval-a"), batch_job("eval-b")
     with observed(tmp_path, [*added(NODE, *there, gone), {"type": "DELETED", "object": gone}]) as cluster:
@@ -156,8 +156,8 @@ def test_names_find_jobs_without_pods_and_after_deletion(tmp_path):
             JobFinder(cluster, cluster.state, "team", only=True).find_of_kind("job", "eval-c")
 
 
-def test_two_kinds_of_job_with_one_name_are_told_apart():
-    volcano = made("Job-volcano", tasks=[{"name": "w", "replicas": 3, "template": TEMPLATE}])
+def test_batch_job_and_volcano_job_with_same_name_are_distinguished():
+    volcano = new_job("Job-volcano", tasks=[{"name": "w", "replicas": 3, "template": TEMPLATE}])
     with case_of([batch_job(), volcano], "Job/team/train") as case:
         finder = JobFinder(case.cluster, case.state, "team", only=True)
         wanted = [
@@ -177,14 +177,14 @@ def test_two_kinds_of_job_with_one_name_are_told_apart():
         ("job/none", 2),
     ],
 )
-def test_exit_codes(tmp_path, name, code):
+def test_why_exits_0_if_started_1_if_not_and_2_if_not_found(tmp_path, name, code):
     half, whole = batch_job("half", parallelism=2), batch_job("whole")
     items = [NODE, half, whole, pod("half-0", half), pod("whole-0", whole), pod("step", FLOW)]
     (tmp_path / "all.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
     assert run(["why", name, "-n", "team", "-f", str(tmp_path / "all.json")], "ganger") == code
 
 
-def test_the_route_answers_for_a_job_of_its_namespace_only(store, tmp_path):
+def test_why_route_finds_a_job_only_in_the_requested_namespace(store, tmp_path):
     api, file = Api(store), tmp_path / "changes.json"
     file.write_text("\n".join(map(json.dumps, added(NODE, batch_job(suspend=True)))))
     with open_file_source(file, file.name, ReadTally()) as source:
@@ -196,7 +196,7 @@ def test_the_route_answers_for_a_job_of_its_namespace_only(store, tmp_path):
     assert (code, "team" in message) == (404, False)
 
 
-def test_a_server_is_asked_about_a_job(tmp_path, capsys):
+def test_why_with_server_flag_explains_job_and_exits_2_for_unknown_job(tmp_path, capsys):
     pods = [owned(build.pod(name, gpu=8), batch_job(name)) for name in ("first", "second")]
     with serving(tmp_path) as server:
         server.client.post("/api/v1/nodes", json=build.node("n", gpu=4)).raise_for_status()

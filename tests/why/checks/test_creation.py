@@ -85,7 +85,7 @@ def half_created(used="8", **metadata):
     return [job(TWO_GPUS, 4), job(TWO_GPUS, name="eval"), *pods, quota({GPUS: "8"}, {GPUS: used})]
 
 
-def test_a_quota_is_told_with_its_figures_and_users(tmp_path):
+def test_exceeded_quota_finding_has_amounts_users_and_remedies(tmp_path):
     with case_of(tmp_path, *half_created(), event(EXCEEDED)) as case:
         [finding] = creation_findings(case)
         assert [creation_findings(case.after_edits(each.edits)) for each in finding.remedies] == [[], []]
@@ -105,7 +105,7 @@ def test_a_quota_is_told_with_its_figures_and_users(tmp_path):
     )
 
 
-def test_use_by_pods_that_were_not_read_stays_on_a_copy(tmp_path):
+def test_quota_used_by_unread_pods_still_counts_on_a_forked_cluster(tmp_path):
     with case_of(tmp_path, job(TWO_GPUS), quota({GPUS: "8"}, {GPUS: "6"})) as case:
         [finding] = creation_findings(case)
         [after] = creation_findings(case.after_edits(()))
@@ -113,12 +113,12 @@ def test_use_by_pods_that_were_not_read_stays_on_a_copy(tmp_path):
     assert text(finding.summary) == text(after.summary) == "1 of its 2 Pods cannot be created"
 
 
-def test_pods_that_are_being_deleted_will_free_a_quota(found):
+def test_quota_used_by_terminating_pods_gives_status_waits(found):
     [finding] = found(*half_created(deletionTimestamp="2026-01-01T00:00:30Z", deletionGracePeriodSeconds=30))
     assert finding.status is Effect.WAITS
 
 
-def test_a_quota_for_pods_with_a_deadline_counts_only_those(found):
+def test_quota_with_terminating_scope_counts_only_pods_with_a_deadline(found):
     timed = {**TWO_GPUS, "activeDeadlineSeconds": 60}
     [finding] = found(
         job(timed), pod_of("a", 0, timed), pod_of("b", 0), quota({"pods": "2"}, scopes=["Terminating"])
@@ -126,19 +126,19 @@ def test_a_quota_for_pods_with_a_deadline_counts_only_those(found):
     assert text(finding.clauses[1]) == "1 by Job a"
 
 
-def test_several_quotas_are_raised_together(found):
+def test_one_remedy_raises_all_exceeded_quotas(found):
     [finding] = found(job(TWO_GPUS), quota({GPUS: "2"}), quota({"pods": "1"}, name="few"))
     assert [text(each.phrase) for each in finding.remedies] == [
         f"raise {GPUS} of ResourceQuota cap to 4 and pods of ResourceQuota few to 2"
     ]
 
 
-def test_what_a_webhook_adds_to_a_pod_is_known_from_the_event(found):
+def test_quota_event_blocks_job_even_if_template_lacks_that_request(found):
     [finding] = found(job(spec_of()), quota({GPUS: "8"}, {GPUS: "8"}), event(EXCEEDED))
     assert (finding.status, finding.agrees) == (Effect.BLOCKS, None)
 
 
-def test_a_sidecar_that_a_webhook_adds_must_state_its_resources_too(found):
+def test_injected_sidecar_without_limits_required_by_quota_blocks_job(found):
     said = event("failed quota: cap: must specify limits.cpu for: proxy")
     [finding] = found(job(spec_of(limits={"cpu": "1"})), quota({"limits.cpu": "9"}), said)
     assert finding.status is Effect.BLOCKS
@@ -217,18 +217,20 @@ CAUSES = [
     ("cause", "spec", "objects", "message", "words"), CAUSES, ids=[row[0] for row in CAUSES]
 )
 class TestEachCause:
-    def test_the_objects_are_enough(self, found, cause, spec, objects, message, words):
+    def test_cause_is_found_from_objects_without_an_event(self, found, cause, spec, objects, message, words):
         [finding] = found(job(spec), *objects)
         assert (finding.code, finding.status, finding.said) == (f"creation.{cause}", Effect.BLOCKS, None)
         assert words in " ".join(map(text, finding.clauses))
         assert [each.status for each in found(job(spec, suspend=True), *objects)] == [Effect.WOULD_BLOCK]
 
-    def test_the_event_is_enough(self, found, cause, spec, objects, message, words):
+    def test_cause_is_found_from_the_event_alone(self, found, cause, spec, objects, message, words):
         [finding] = found(job(spec), event(message))
         assert (finding.code, finding.status) == (f"creation.{cause}", Effect.BLOCKS)
         assert finding.said.message.endswith(message)
 
-    def test_its_remedies_lift_it_and_nothing_else_does(self, tmp_path, cause, spec, objects, message, words):
+    def test_each_remedy_clears_the_cause_and_an_empty_edit_does_not(
+        self, tmp_path, cause, spec, objects, message, words
+    ):
         with case_of(tmp_path, job(spec), *objects, event(message)) as case:
             [finding] = creation_findings(case)
             left = [
@@ -249,7 +251,7 @@ class TestEachCause:
         ("refused", "the moon is full"),
     ],
 )
-def test_what_only_an_event_shows_holds_until_a_pod_is_created(found, cause, message):
+def test_webhook_or_policy_denial_event_blocks_until_a_newer_pod_exists(found, cause, message):
     [finding] = found(job(TWO_GPUS), event(message))
     assert (finding.code, finding.status, finding.agrees) == (f"creation.{cause}", Effect.BLOCKS, None)
     assert not any(each.edits for each in finding.remedies)
@@ -259,12 +261,12 @@ def test_what_only_an_event_shows_holds_until_a_pod_is_created(found, cause, mes
     )
 
 
-def test_after_a_quota_was_raised_the_controller_has_to_try_again(found):
+def test_stale_quota_event_gives_status_waits_after_quota_was_raised(found):
     [finding] = found(job(TWO_GPUS), quota({GPUS: "16"}, {GPUS: "8"}), event(EXCEEDED))
     assert finding.status is Effect.WAITS
 
 
-def test_a_job_with_all_of_its_pods_has_passed(found):
+def test_job_with_all_its_pods_has_no_creation_findings(found):
     assert found(job(TWO_GPUS, 1), pod_of("train", 0), quota({GPUS: "0"}), event(HOOK_DOWN)) == []
 
 
@@ -277,13 +279,13 @@ def test_a_job_with_all_of_its_pods_has_passed(found):
         (TWO_GPUS, limit_range(max={"cpu": "many"}), "LimitRange usual: spec.limits.max.cpu"),
     ],
 )
-def test_what_cannot_be_read_is_told(found, spec, policy, field):
+def test_unparsable_field_gives_not_judged_finding_that_names_it(found, spec, policy, field):
     [finding] = found(job(spec), policy)
     assert field in text(finding.clauses[0])
     assert (finding.code, finding.status) == ("creation.notJudged", Effect.UNKNOWN)
 
 
-def test_a_namespace_that_is_being_deleted_takes_no_pods(found):
+def test_terminating_namespace_blocks_pod_creation(found):
     team = namespace("privileged")
     assert found(job(TWO_GPUS), team) == []
     team["metadata"]["deletionTimestamp"] = CREATED
@@ -291,7 +293,7 @@ def test_a_namespace_that_is_being_deleted_takes_no_pods(found):
     assert (finding.code, finding.status) == ("creation.namespaceTerminating", Effect.BLOCKS)
 
 
-def test_to_remove_the_pods_of_another_job_is_a_deletion(found):
+def test_pod_count_quota_gets_remedy_to_delete_pods_of_another_job(found):
     [finding] = found(*half_created()[:-1], quota({"count/pods": "4"}, {"count/pods": "4"}))
     assert (finding.remedies[-1].kind, text(finding.remedies[-1].phrase)) == (
         "delete",

@@ -162,11 +162,11 @@ def _refusal(server, namespace, spec, **params):
     return None if reply.is_success else reply.json()["message"]
 
 
-def _code(message):
+def _cause_code(message):
     return parse_creation_refusal(Quoted(by="", reason="FailedCreate", message=message, since=0, last=0)).code
 
 
-def _listed(server, *paths):
+def _list_objects(server, *paths):
     for path in paths:
         found = server.client.get(path).json()
         kind = {"apiVersion": found["apiVersion"], "kind": found["kind"].removesuffix("List")}
@@ -178,7 +178,7 @@ def _refused_count(finding):
     return int(number[0])
 
 
-def test_seeded_quotas_limit_ranges_and_templates(server, tmp_path):
+def test_predicted_quota_and_limit_range_rejections_match_the_api_server(server, tmp_path):
     randoms = {f"seed-{seed}": Random(seed) for seed in range(rounds(30, ci=200))}
     for name, random in randoms.items():
         _prepare(server, name, list(_limit_ranges(random)), list(_quotas(random)))
@@ -194,11 +194,11 @@ def test_seeded_quotas_limit_ranges_and_templates(server, tmp_path):
             _refusal(server, name, _spec(random))
         spec, count = _spec(random), random.randint(2, 5)
         paths = [f"/api/v1/namespaces/{name}/{kind}" for kind in ("limitranges", "resourcequotas", "pods")]
-        objects = _listed(server, *paths, *CLUSTER_WIDE)
+        objects = _list_objects(server, *paths, *CLUSTER_WIDE)
         with case_of(tmp_path, job(spec, count, namespace=name), *objects, namespace=name) as case:
             predicted = {each.code: _refused_count(each) for each in creation_findings(case)}
         messages = list(filter(None, (_refusal(server, name, spec) for _ in range(count))))
-        codes = set(map(_code, messages))
+        codes = set(map(_cause_code, messages))
         if max(predicted.values(), default=0) != len(messages) or not codes <= predicted.keys():
             wrong.append((name, predicted, messages, spec))
         outcomes.update(codes or ["created"])
@@ -209,7 +209,7 @@ def test_seeded_quotas_limit_ranges_and_templates(server, tmp_path):
     assert set(+outcomes) >= rounds({"created", "creation.quotaExceeded"}, ci=every), outcomes
 
 
-def test_pod_security(server):
+def test_predicted_pod_security_violations_match_the_api_server(server):
     safe = {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}}
     of_pod = {"runAsNonRoot": True, "seccompProfile": {"type": "RuntimeDefault"}}
     of_pods = [
@@ -242,7 +242,7 @@ def test_pod_security(server):
             spec = spec_of(securityContext=of_pod) | fields
             spec["containers"][0]["securityContext"] = safe | context
             message = _refusal(server, level, spec)
-            assert (message and _code(message)) == (
+            assert (message and _cause_code(message)) == (
                 "creation.podSecurity" if violations(spec, level) else None
             ), (spec, message)
 
@@ -257,13 +257,13 @@ def test_pod_security(server):
         ({"nodeSelector": {"a b": "c"}}, "invalidTemplate"),
     ],
 )
-def test_a_template_that_is_refused_anywhere(server, tmp_path, fields, cause):
-    with case_of(tmp_path, job(spec_of(**fields)), *_listed(server, *CLUSTER_WIDE)) as case:
+def test_predicted_cause_for_invalid_pod_template_matches_the_api_server(server, tmp_path, fields, cause):
+    with case_of(tmp_path, job(spec_of(**fields)), *_list_objects(server, *CLUSTER_WIDE)) as case:
         [finding] = creation_findings(case)
-    assert finding.code == _code(_refusal(server, "default", spec_of(**fields))) == f"creation.{cause}"
+    assert finding.code == _cause_code(_refusal(server, "default", spec_of(**fields))) == f"creation.{cause}"
 
 
-def test_the_words_of_an_admission_policy(server):
+def test_admission_policy_message_is_parsed_as_policy_denied(server):
     _prepare(server, "closed")
     rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}
     policy = {
@@ -275,10 +275,10 @@ def test_the_words_of_an_admission_policy(server):
         path = f"/apis/admissionregistration.k8s.io/v1/validatingadmission{plural}"
         server.post(path, {"metadata": {"name": "p"}, "spec": spec})
     wait_until(lambda: _refusal(server, "closed", spec_of(), dryRun="All"), "the policy counts")
-    assert _code(_refusal(server, "closed", spec_of())) == "creation.policyDenied"
+    assert _cause_code(_refusal(server, "closed", spec_of())) == "creation.policyDenied"
 
 
-def test_the_event_of_a_real_job_controller_agrees(tmp_path):
+def test_quota_finding_agrees_with_event_of_a_real_job_controller(tmp_path):
     with shared_api_server(
         tmp_path, controllers="job,resourcequota,serviceaccount", scheduler=True
     ) as server:
@@ -291,7 +291,9 @@ def test_the_event_of_a_real_job_controller_agrees(tmp_path):
         server.post("/api/v1/namespaces/default/pods", {"metadata": {"name": "alone"}, "spec": spec_of()})
         wait_until(lambda: "FailedCreate" in server.client.get(f"{team}/events").text, "the Job is refused")
         wait_until(lambda: "Unschedulable" in server.client.get("/api/v1/pods").text, "the scheduler runs")
-        objects = list(_listed(server, f"{team}/events", f"{team}/resourcequotas", "/apis/batch/v1/jobs"))
+        objects = list(
+            _list_objects(server, f"{team}/events", f"{team}/resourcequotas", "/apis/batch/v1/jobs")
+        )
     with case_of(tmp_path, *objects) as case:
         [finding] = creation_findings(case)
     assert (finding.code, finding.agrees, finding.said.by) == (
@@ -315,7 +317,7 @@ def test_whatif_refuses_the_new_objects_that_the_server_refuses(server):
             validate_submitted_manifest(answer.json())  # as `kubectl get` prints it
 
 
-def test_whatif_takes_the_schedules_that_the_server_takes(server):
+def test_whatif_accepts_the_same_cron_schedules_as_the_api_server(server):
     random, taken = Random(1), set()
     words = "* ? 0 1 6 7 12 13 23 24 31 32 59 60 +1 jan DEC sun Sat L x".split()
     for _ in range(rounds(100, ci=600)):
@@ -329,7 +331,7 @@ def test_whatif_takes_the_schedules_that_the_server_takes(server):
     assert taken == {True, False}
 
 
-def test_only_a_schedule_that_has_a_time_zone_may_keep_it(server):
+def test_cron_tz_in_schedule_is_rejected_on_create_but_allowed_if_unchanged(server):
     manifest = submitted.manifest("CronJob", {"spec.schedule": "CRON_TZ=UTC 0 0 * * *"})
     assert "cannot use TZ" in server.client.post(f"{_path_of(manifest)}?dryRun=All", json=manifest).text
     assert [each.field for each in cron_time_zone_faults(manifest, {})] == ["spec.schedule"]

@@ -114,7 +114,7 @@ HELD = {
 
 @pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(("objects", "words"), HELD.values(), ids=HELD)
-def test_a_queue_that_holds_a_gang_is_named(objects, words):
+def test_queue_that_blocks_a_gang_is_reported_as_the_main_cause(objects, words):
     told = answer(objects, TRAIN, forks=20)
     [(code, status)] = [each for each in codes(told) if each[0].startswith("queue.")]
     assert (code, status) == codes(told)[0] == (code, "blocks")
@@ -137,7 +137,7 @@ def test_a_queue_that_holds_a_gang_is_named(objects, words):
         kai(kai_queue("a", limit=5, quota=0)),
     ],
 )
-def test_a_gang_within_its_limits_is_not_said_to_exceed_them(objects):
+def test_gang_within_queue_limits_gets_no_over_limit_finding(objects):
     assert not {"queue.overLimit", "queue.unusable"} & dict(codes(answer(objects, TRAIN))).keys()
 
 
@@ -149,11 +149,11 @@ def test_a_gang_within_its_limits_is_not_said_to_exceed_them(objects):
         kai(kai_queue("a", limit=-2)),
     ],
 )
-def test_a_wrong_queue_is_not_judged(objects):
+def test_invalid_queue_gives_unreadable_finding_with_status_unknown(objects):
     assert ("queue.unreadable", "unknown") in codes(answer(objects, TRAIN))
 
 
-def test_what_one_queue_does_not_want_goes_to_the_others_by_weight():
+def test_unused_share_of_a_queue_goes_to_other_queues_by_weight():
     queues = {name: GangQueue(name, weight=weight) for name, weight in (("a", 1), ("b", 2), ("c", 3))}
     gangs = {name: QueuedGang(name, name, name, pending={GPU: 1 if name == "c" else 99}) for name in queues}
     assert proportion_shares(GangQueues(queues, gangs, {GPU: 10}), GPU) == {"a": 3, "b": 6, "c": 1}
@@ -166,7 +166,7 @@ def test_what_one_queue_does_not_want_goes_to_the_others_by_weight():
         (kai_queues, kai(kai_queue("a", limit=4, quota=2))),
     ],
 )
-def test_the_figures_of_a_queue(listed, objects):
+def test_queue_listing_has_quota_limit_usage_and_jobs(listed, objects):
     with case_of(objects, TRAIN) as case:
         [queue] = listed(case.state, case.manifests_at).queues
     gpus = queue.figures[0]
@@ -194,13 +194,13 @@ def test_a_gang_is_placed_by_the_rules_of_its_scheduler(name, subject, words):
     assert words in told.finding
 
 
-def test_a_subgroup_without_a_minimum_does_not_hold_its_gang():
+def test_kai_subgroup_with_minimum_zero_does_not_block_its_gang():
     found = saved("kai-minimum-zero")
     named(found, "n1")["status"]["allocatable"][GPU] = "2"
     assert "1 Pod fits on n1" in answer(found, "CompositePodGroup/default/train").finding
 
 
-def test_a_higher_tier_joins_hyper_nodes():
+def test_gang_fits_across_hyper_nodes_only_if_higher_tier_is_allowed():
     found = saved("volcano-topology")
     members = [{"type": "HyperNode", "selector": {"exactMatch": {"name": name}}} for name in ("r0", "r1")]
     found.append(made("topology.volcano.sh/v1alpha1", "HyperNode", "spine", {"tier": 2, "members": members}))
@@ -210,7 +210,7 @@ def test_a_higher_tier_joins_hyper_nodes():
     assert (codes(told)[0][1], told.not_judged) == ("waits", ())
 
 
-def test_a_node_outside_the_hyper_nodes_is_no_tested_remedy():
+def test_adding_a_node_outside_the_hyper_nodes_is_not_marked_tested():
     found = [each for each in saved("volcano-topology") if each["metadata"]["name"] not in ("n2", "n4")]
     assert not any(each.proved for each in answer(found, TRAIN, forks=30).would_help if "add" in each.change)
 
@@ -222,7 +222,7 @@ def test_a_node_outside_the_hyper_nodes_is_no_tested_remedy():
         ("volcano-topology", "HyperNode", "spec.networkTopology"),
     ],
 )
-def test_a_topology_that_was_not_read_is_not_judged(name, without, unread):
+def test_unread_topology_objects_are_reported_as_not_modelled(name, without, unread):
     told = answer(saved(name, without), TRAIN, forks=50)
     assert (told.not_judged[0], told.agrees, told.proof) == (unread, None, None)
     assert [each.kind for each in told.would_help] == [
@@ -230,7 +230,7 @@ def test_a_topology_that_was_not_read_is_not_judged(name, without, unread):
     ]
 
 
-def test_a_shared_gpu_with_room_is_not_judged():
+def test_gpu_fraction_is_not_modelled_unless_no_shared_gpu_has_room():
     found = saved("kai-gpu-fraction")
     sharing = named(found, "dns")
     sharing["spec"]["schedulerName"], sharing["metadata"]["annotations"] = (
@@ -242,11 +242,11 @@ def test_a_shared_gpu_with_room_is_not_judged():
     assert "No shared GPU has room" in answer(found, TRAIN).finding
 
 
-def test_a_part_of_a_gpu_gets_advice_that_keeps_its_scheduler():
+def test_gpu_fraction_job_is_advised_only_to_wait_or_add_nodes():
     told = answer(saved("kai-gpu-fraction"), TRAIN, forks=50)
     assert [each.kind for each in told.would_help] == ["waitForJobs", "addNodes"]
 
 
-def test_a_misspelt_queue_is_corrected():
+def test_remedy_for_misspelled_queue_suggests_the_similar_queue():
     found = [NODE, made(VOLCANO, "Queue", "research", {}), *volcano_gang("train", "reserch", 1, "Pending")]
     assert answer(found, TRAIN).would_help[0].change.startswith("use Queue research, which was probably")

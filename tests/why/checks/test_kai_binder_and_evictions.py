@@ -50,7 +50,7 @@ def text_of(objects, code):
         ),
     ],
 )
-def test_a_bind_request_shows_that_the_scheduler_has_chosen(metadata, status, expected):
+def test_bind_request_gives_binder_finding_by_its_age_and_status(metadata, status, expected):
     objects = saved("binder-down")
     for request in of_kind(objects, "BindRequest"):
         request["metadata"] |= metadata
@@ -58,14 +58,14 @@ def test_a_bind_request_shows_that_the_scheduler_has_chosen(metadata, status, ex
     assert [each for each in codes(answer(objects, TRAIN)) if "notRead" not in each[0]] == [expected]
 
 
-def test_the_request_of_an_earlier_pod_says_nothing():
+def test_bind_request_of_an_earlier_pod_is_ignored():
     objects = saved("binder-down")
     for request in of_kind(objects, "BindRequest"):
         request["metadata"]["ownerReferences"][0]["uid"] = "earlier"
     assert not text_of(objects, "binding.waitsForBinder")
 
 
-def test_a_reservation_pod_is_named_but_not_to_tenants():
+def test_failed_gpu_reservation_pod_is_named_except_to_tenants():
     with case_of(saved("binder-reservation"), TRAIN) as case:
         sentence = findings_of(case)[0].sentence
     assert "gpu-reservation-34b99a0abed5e25e, which did not start (ImagePullBackOff" in Audience().render(
@@ -79,7 +79,7 @@ def test_a_reservation_pod_is_named_but_not_to_tenants():
 
 
 @pytest.mark.parametrize("action", ["reclaim", "preempt", "consolidation"])
-def test_an_eviction_names_its_kind_and_the_job_that_gained(action):
+def test_eviction_finding_names_the_action_and_the_preemptor_job(action):
     objects = saved("was-reclaimed")
     for event in of_kind(objects, "Event"):
         if event["reason"] == "Evict":
@@ -89,7 +89,7 @@ def test_an_eviction_names_its_kind_and_the_job_that_gained(action):
     )
 
 
-def test_an_eviction_before_the_last_start_is_over():
+def test_eviction_before_the_last_start_is_not_reported():
     objects = saved("was-reclaimed")
     for group in of_kind(objects, "PodGroup"):
         group["metadata"]["annotations"]["kai.scheduler/last-start-timestamp"] = "2026-12-26T16:26:20Z"
@@ -100,7 +100,7 @@ def test_an_eviction_before_the_last_start_is_over():
     ("label", "words"),
     [("80GB", "no number on gpu-0, gpu-1"), ("1999", "at most 1900 MiB"), ("2000", ""), (str(2**31), "")],
 )
-def test_gpu_memory_is_compared_with_the_label(label, words):
+def test_gpu_memory_request_is_checked_against_the_node_label(label, words):
     objects = saved("gpu-memory-no-label")
     of_kind(objects, "Node")[0]["metadata"]["labels"]["nvidia.com/gpu.memory"] = label
     text = text_of(objects, "scheduling.gpuMemory")
@@ -114,7 +114,7 @@ def test_gpu_memory_is_compared_with_the_label(label, words):
         ("binder-down", "binding.waitsForBinder", "BindRequests"),
     ],
 )
-def test_a_redacted_log_has_the_cause_and_no_name(name, code, words):
+def test_redacted_log_hides_names_but_gives_the_same_cause(name, code, words):
     with case_of(saved(name), TRAIN) as case:
         log, file = case.cluster.log, BytesIO()
         redact_log(log, file, codes={}, spool=BytesIO)
@@ -125,11 +125,11 @@ def test_a_redacted_log_has_the_cause_and_no_name(name, code, words):
         assert any(words in each.text for one in told for each in one.findings if each.code == code)
 
 
-def test_a_refusal_from_before_the_choice_of_nodes_is_not_quoted():
+def test_scheduler_message_older_than_the_bind_request_is_not_quoted():
     assert not quotes_with_opinions(answer(saved("binder-down"), TRAIN))
 
 
-def test_an_eviction_is_told_once():
+def test_evict_event_is_not_repeated_among_the_extra_warnings():
     told = answer(saved("was-reclaimed"), TRAIN)
     assert "Evict" in {each.reason for each in told.warnings}
     assert "Evict" not in {each.reason for _, each in unquoted_warnings(told, ())}

@@ -39,7 +39,7 @@ def saved(name, **specs):
         (6, (6, 6), (100, 1), (1, 2), (2, 4)),
     ],
 )
-def test_two_queues_with_a_quota_of_2_get_what_the_tests_of_kai_expect(
+def test_fair_shares_of_two_queues_match_the_upstream_tests_of_kai(
     total, wanted, weights, priorities, expected
 ):
     queues = [
@@ -52,7 +52,7 @@ def test_two_queues_with_a_quota_of_2_get_what_the_tests_of_kai_expect(
     assert (shares["a"], shares["b"]) == (expected[0] * 1000, expected[1] * 1000)
 
 
-def test_a_job_above_the_share_starts_with_more_quota_or_fewer_pods():
+def test_job_above_fair_share_gets_remedies_more_quota_or_fewer_pods():
     told = answer(saved("fair-share"), TRAIN, forks=20)
     assert "fair share of 16 of 32 gpu; with this job it would use 24" in told.findings[0].text
     tested = [each.change for each in told.would_help if each.proved]
@@ -60,7 +60,7 @@ def test_a_job_above_the_share_starts_with_more_quota_or_fewer_pods():
     assert any("parallelism of Job train from 3 to 2" in each for each in tested)
 
 
-def test_claimed_gpus_count_for_the_limit():
+def test_dra_claimed_gpus_count_against_the_queue_limit():
     told = answer(saved("dra-over-limit"), TRAIN, forks=20)
     assert any("limit of Queue research from 8 to 16" in e.change for e in told.would_help if e.proved)
 
@@ -78,12 +78,12 @@ ENOUGH, NO_WEIGHT = {"gpu": {"quota": 24}}, {"gpu": {"overQuotaWeight": 0}}
         ({"vision": {"gpu": {"overQuotaWeight": -1}}}, "unknown", "Queue vision cannot be read"),
     ],
 )
-def test_what_else_decides_a_reclaim(specs, status, words):
+def test_no_reclaim_finding_names_min_runtime_or_why_it_is_unknown(specs, status, words):
     told = answer(saved("fair-share", **specs), TRAIN)
     assert words in told.findings[codes(told).index(("queue.noReclaim", status))].text
 
 
-def test_only_ready_nodes_are_shared():
+def test_fair_shares_exclude_cordoned_nodes():
     objects = saved("fair-share")
     next(each for each in objects if each["kind"] == "Node")["spec"] = {"unschedulable": True}
     with case_of(objects, TRAIN) as case:

@@ -1,4 +1,4 @@
-"""The causes for which a real Kueue held a job are named, and their remedies are tested."""
+"""`why` names the causes for which a real Kueue did not admit a job, and tests their remedies."""
 
 import gzip
 import json
@@ -25,7 +25,7 @@ def objects_of(name, file="after"):
 @pytest.mark.sampled(every=9)
 @pytest.mark.parametrize("file", ["after", "after-v1beta1"])
 @pytest.mark.parametrize("folder", sorted(NAMED.glob("*/")), ids=lambda folder: folder.name)
-def test_a_recorded_cause(folder, file, capsys, monkeypatch):
+def test_why_names_cause_and_tested_remedy_for_each_recorded_kueue_case(folder, file, capsys, monkeypatch):
     truth = json.loads((folder / "truth.json").read_text())
     words = ("why", truth["probe"], "-n", truth["namespace"], "-f", str(folder / f"{file}.json.gz"))
     level = "1" if file == "after" else "0"
@@ -40,7 +40,7 @@ def test_a_recorded_cause(folder, file, capsys, monkeypatch):
         assert any(each["proved"] for each in told["wouldHelp"]), told["wouldHelp"]
 
 
-def test_a_remedy_says_whom_it_preempts():
+def test_preemption_remedy_names_the_job_that_it_preempts():
     told = answer(objects_of("priority-without-preemption"), "Job/n10/train", forks=50)
     [found] = [each for each in told.would_help if "withinClusterQueue" in each.change]
     assert found.proved
@@ -54,13 +54,13 @@ def test_more_quota_is_not_enough_without_nodes_of_the_flavor():
     assert "room" in raised.remains
 
 
-def test_the_admission_names_the_victims():
+def test_predicted_admission_names_the_preemption_victims():
     told = answer(objects_of("preempts-newest", "before"), "Job/n41/train")
     assert told.admission.outcome == "preempts"
     assert ["old" in each and "older" not in each for each in told.admission.victims] == [True]
 
 
-def test_an_unknown_policy_is_not_judged():
+def test_unknown_queueing_strategy_gives_unknown_finding_and_no_prediction():
     objects = objects_of("own-queue-full")
     for each in objects:
         if each["kind"] == "ClusterQueue":
@@ -71,14 +71,14 @@ def test_an_unknown_policy_is_not_judged():
     assert "insufficient unused quota" in told.findings[0].said.message
 
 
-def test_the_headline_has_the_cause():
+def test_headline_names_queue_position_and_lack_of_quota():
     assert (
         answer(objects_of("own-queue-full"), "Job/n02/train").findings[0].summary
         == "it waits its turn, first in line; its queue lacks quota"
     )
 
 
-def test_cohorts_in_a_cycle_are_not_judged():
+def test_cohort_cycle_is_named_and_admission_is_not_predicted():
     objects = objects_of("lent-no-reclaim")
     for name, parent in (("n04-org", "top"), ("top", "n04-org")):
         metadata = {"name": name, "uid": name, "creationTimestamp": "2026-12-25T18:00:00Z"}
@@ -92,7 +92,7 @@ def test_cohorts_in_a_cycle_are_not_judged():
 
 
 @pytest.mark.parametrize("phase", ["Running", "Pending"])
-def test_a_holder_is_pointed_out_if_none_of_its_pods_runs(phase):
+def test_job_using_quota_is_flagged_if_none_of_its_pods_runs(phase):
     objects = objects_of("lent-no-reclaim")
     for each in objects:
         if each["kind"] == "Pod":
@@ -101,14 +101,14 @@ def test_a_holder_is_pointed_out_if_none_of_its_pods_runs(phase):
     assert holder.endswith("but none of its Pods runs") == (phase == "Pending")
 
 
-def test_why_says_that_it_stopped_early(monkeypatch):
+def test_why_reports_when_admission_simulation_hits_its_step_limit(monkeypatch):
     monkeypatch.setattr("ganger.domain.quota.cycles.MOST_STEPS", -1)
     told = answer(objects_of("preempts-newest", "before"), "Job/n41/train")
     assert told.admission is None
     assert any("ganger stopped before" in each.text for each in told.findings)
 
 
-def test_an_admitted_workload_without_a_job_lacks_only_that():
+def test_admitted_workload_without_a_job_is_reported_as_missing_its_job():
     told = answer([*objects_of("greedy-pod-sets"), pod("other", batch_job())], "PodGroup/n29/train")
     assert "Kueue has admitted it, but no job was found" in told.findings[0].text
     assert told.admission.outcome == "admitted"
@@ -164,7 +164,7 @@ def add_earlier_workload(objects, name, count=None):
     objects.append(own | {"metadata": metadata, "spec": own["spec"] | {"podSets": sets}, "status": status})
 
 
-def test_a_raise_is_for_the_job_alone():
+def test_raise_quota_remedy_does_not_grow_with_the_workloads_ahead():
     def raised(*counts):
         objects = objects_of("own-queue-full")
         for number, count in enumerate(counts):
@@ -198,7 +198,7 @@ def test_a_wait_for_a_topology_domain_names_the_jobs_ahead_and_the_users():
     assert "nvidia.com/gpu is used by Job team/user (1)" in main.text
 
 
-def test_the_flavors_that_the_job_does_not_select_come_last():
+def test_finding_lists_the_selected_flavor_before_excluded_flavors():
     cluster = BusyCluster(20, waiting=14, kueue=True)
     job = next(each for each in reversed(cluster.waiting) if each.pool == "l4")
     clauses = answer(cluster.objects, job.subject).findings[0].clauses

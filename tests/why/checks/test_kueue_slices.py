@@ -10,7 +10,7 @@ from support.questions.asking import answer, codes
 
 
 @pytest.mark.parametrize(("size", "status"), [(2, "blocks"), (3, "waits"), (0, "waits")])
-def test_the_remainder_of_a_pod_set_is_never_released(size, status):
+def test_gated_pod_blocks_if_pod_set_is_no_multiple_of_the_slice_size(size, status):
     saved = (TESTS / "saved_clusters/queues/slice-remainder.json.gz").read_bytes()
     objects = json.loads(gzip.decompress(saved))["items"]
     [workload] = (each for each in objects if each["kind"] == "Workload")

@@ -1,4 +1,4 @@
-"""Holds are in the log, so the scheduler, `why`, the page, `diff` and the history tell the same."""
+"""Holds are in the log, so the scheduler, `why`, the page, `diff` and the history agree."""
 
 import re
 from contextlib import closing
@@ -31,7 +31,7 @@ from ganger.worker.cluster import Cluster
 from support.objects.gpu_cluster import GpuCluster, job, nodes
 from support.questions.asking import in_log
 from tests.releases.test_folding import unpacked
-from tests.why.checks.test_held_room import texts
+from tests.why.checks.test_reservations import texts
 
 BIG = "PodGroup/default/big"
 
@@ -88,7 +88,7 @@ def test_the_page_and_why_have_the_reservations_of_the_scheduler_at_every_moment
     assert len(seen) > 2, "the run has kept room and holds on several sets of nodes"
 
 
-def test_a_holder_is_told_since_when_and_until_when(stored):
+def test_why_shows_start_of_reservation_and_deadline_of_the_blocking_job(stored):
     cluster = stored(behind(waited_s=3000, activeDeadlineSeconds=7200))
     assert texts(ask(cluster, BIG))["holdsNodes"] == (
         "it has reserved 2 nodes, 1 of them free: Pod default/a still runs on n0; "
@@ -96,7 +96,7 @@ def test_a_holder_is_told_since_when_and_until_when(stored):
     )
 
 
-def test_a_gang_is_told_that_its_hold_would_take_too_long_and_when_that_changes(stored):
+def test_why_explains_that_long_jobs_prevent_a_reservation_and_until_when(stored):
     said = (
         "no nodes are reserved for it: the jobs in its way are expected to run too long, "
         "compared with its wait of 10m"
@@ -116,7 +116,7 @@ def test_the_deadline_that_why_names_is_the_latest_that_starts_the_job(stored, d
     assert bool(memory.node_of("brief")) is starts
 
 
-def test_a_tenant_is_not_told_which_gang_comes_first(stored):
+def test_name_of_the_gang_ahead_is_hidden_from_other_tenants(stored):
     memory = behind(waited_s=3000, activeDeadlineSeconds=7200)
     cluster = stored(memory.submit([pod("p", gpu=8, namespace="team")]).run(60))
     told = ask(cluster, "Pod/team/p", sees=Audience.for_tenant("team").sees)
@@ -124,7 +124,7 @@ def test_a_tenant_is_not_told_which_gang_comes_first(stored):
     assert "big" not in str(texts(told))
 
 
-def test_diff_and_the_story_tell_of_a_hold(stored):
+def test_diff_and_job_history_show_a_new_node_reservation(stored):
     memory = behind(waited_s=600, activeDeadlineSeconds=7200)
     before, then = copy_state(memory.state), memory.now
     changes = diff_states(before, memory.run(2400).state, then=then, now=memory.now).objects
@@ -137,7 +137,7 @@ def test_diff_and_the_story_tell_of_a_hold(stored):
     ]
 
 
-def test_of_a_release_that_did_not_log_holds_why_cannot_tell(tmp_path):
+def test_why_cannot_tell_reservations_in_log_of_an_older_ganger_version(tmp_path):
     """In this log `big` held all nodes, and so `late` was refused although there was room."""
     with closing(open_store(unpacked("4db36eea/gpu-simulated", tmp_path), create=False)) as store:
         cluster = Cluster.open(store, "default", clock=VirtualClock(0))
@@ -147,7 +147,7 @@ def test_of_a_release_that_did_not_log_holds_why_cannot_tell(tmp_path):
     assert late["heldForAnother"].startswith("there is free capacity, but it may be reserved for another job")
 
 
-def test_a_redacted_log_has_the_holds_without_names(stored, sqlite_store):
+def test_redacted_log_preserves_reservations_but_hides_names(stored, sqlite_store):
     memory = GpuCluster(*nodes(2, prefix="secret"), holdAfter="0s", holdFactor=0)
     memory.submit(job("a", 1)).submit(job("secret", 8, 2))
     redact_log(stored(memory).log, file := BytesIO(), codes={}, spool=BytesIO)
@@ -158,7 +158,7 @@ def test_a_redacted_log_has_the_holds_without_names(stored, sqlite_store):
     assert replay(StoredLog(shared.log)).same
 
 
-def test_a_trial_tries_no_other_gang_but_keeps_its_hold(stored):
+def test_trial_does_not_schedule_other_gangs_but_respects_their_reservations(stored):
     memory = GpuCluster(*nodes(2), holdAfter="0s", holdFactor=0, order="oldest").submit(job("a", 1))
     memory.apply([*job("big", 8, 2), *job("small", 1)])
     trial = Trial(stored(memory), memory.state, memory.now)

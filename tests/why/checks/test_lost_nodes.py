@@ -57,13 +57,13 @@ def test_a_member_on_a_deleted_node_counts_as_one_lost_member(sqlite_store):
         pytest.param([], None, id="no Node was read"),
     ],
 )
-def test_a_running_pod_in_a_list(nodes, code):
+def test_running_pod_in_a_dump_counts_as_started_unless_node_is_unreachable(nodes, code):
     told = answer([*nodes, RUNNING], "Pod/default/p")
     assert told.started is (code is None)
     assert code is None or told.findings[0].code == code
 
 
-def test_a_node_that_the_api_server_does_not_list_is_gone(tmp_path):
+def test_missing_node_counts_as_gone_only_if_objects_were_listed_from_server(tmp_path):
     with observed(tmp_path, added(node("n0"), RUNNING)) as cluster:
         state = cluster.state.fork()
         state.observed = replace(state.observed, source="objects")

@@ -5,7 +5,7 @@ import pytest
 from ganger.domain.kube.times import SECOND
 from ganger.why.question import why_job
 from ganger.why.waiting.overview import unstarted_jobs
-from support.objects.job_objects import NODE, TEMPLATE, batch_job, condition, made, pod
+from support.objects.job_objects import NODE, TEMPLATE, batch_job, condition, new_job, pod
 from support.questions.asking import answer, case_of, codes
 from support.questions.creating import CREATED, thing
 
@@ -17,7 +17,7 @@ def after_a_run(now, *, goes_on=False, **spec):
     status = {"active": [{"name": "train-1"}]} if goes_on else {"lastSuccessfulTime": CREATED}
     spec = {"schedule": "0 * * * *", "concurrencyPolicy": "Allow", **spec}
     status["lastScheduleTime"] = CREATED
-    cron = made("CronJob", status=status, jobTemplate={"spec": {"template": TEMPLATE}}, **spec)
+    cron = new_job("CronJob", status=status, jobTemplate={"spec": {"template": TEMPLATE}}, **spec)
     job = batch_job("train-1", by=cron, status={} if goes_on else condition("Complete"))
     node = NODE | {"metadata": NODE["metadata"] | {"creationTimestamp": f"2026-01-01T{now}Z"}}
     return [cron, node, job, pod("a", job, "Running" if goes_on else "Succeeded")]
@@ -39,7 +39,7 @@ def after_a_run(now, *, goes_on=False, **spec):
         ("01:30:00", {"timeZone": "Mars/Olympus"}, "scheduleUnknown", "spec.timeZone"),
     ],
 )
-def test_the_cause_is_named_and_the_cron_job_is_listed(now, spec, code, words):
+def test_cron_job_that_misses_runs_is_listed_as_unstarted_with_its_cause(now, spec, code, words):
     with case_of(after_a_run(now, **spec), ASKED) as case:
         told = why_job(case.cluster, case.ref, now=case.now)
         listed = unstarted_jobs(case.cluster, case.state, case.now, None)
@@ -68,7 +68,7 @@ def test_no_run_is_missed_after_the_log_ends():
 
 
 @pytest.mark.parametrize(("at", "is_cause"), [("01:00:00", True), ("00:00:00", False)])
-def test_a_refused_job_is_the_cause_if_it_was_for_the_missed_run(at, is_cause):
+def test_failed_create_event_is_quoted_only_if_it_is_for_the_missed_run(at, is_cause):
     objects = after_a_run("01:30:00")
     event = thing(
         "Event",
@@ -85,7 +85,7 @@ def test_a_refused_job_is_the_cause_if_it_was_for_the_missed_run(at, is_cause):
     assert (told.findings[0].said is not None) is is_cause
 
 
-def test_the_cause_of_a_waiting_job_is_not_left_to_the_user():
+def test_cron_job_blocked_by_its_pending_job_gets_no_generic_overlap_advice():
     *objects, job, _ = after_a_run("01:30:00", concurrencyPolicy="Forbid", goes_on=True)
     waiting = pod("a", job, "Pending")
     waiting["spec"] = waiting["spec"] | {"nodeSelector": {"pool": "none"}}
@@ -94,6 +94,6 @@ def test_the_cause_of_a_waiting_job_is_not_left_to_the_user():
     assert not any("takes so long" in each.change or "overlap" in each.change for each in told.would_help)
 
 
-def test_the_controller_is_checked_before_a_deadline_is_removed():
+def test_check_controller_remedy_comes_before_change_schedule_remedy():
     told = answer(after_a_run("02:30:00", startingDeadlineSeconds=600), ASKED, forks=5)
     assert [each.kind for each in told.would_help] == ["checkController", "changeSchedule"]

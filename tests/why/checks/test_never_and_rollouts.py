@@ -3,7 +3,7 @@
 import pytest
 
 from ganger.why.answer.headline import headline_of
-from support.objects.job_objects import batch_job, made, owned, subject
+from support.objects.job_objects import batch_job, new_job, owned, subject
 from support.questions.asking import answer
 from support.questions.creating import spec_of, thing
 
@@ -47,7 +47,7 @@ def member_of(name):
         pytest.param([1, 2, 2, 3], False, False, id="unequal Pods that a first fit misses"),
     ],
 )
-def test_never_needs_a_proof(cpus, in_one_rack, never):
+def test_gang_is_stuck_only_if_it_cannot_fit_even_an_empty_cluster(cpus, in_one_rack, never):
     rule = {"schedulingConstraints": {"topology": [{"key": "rack"}]}} if in_one_rack else {}
     members = [pod(f"w{index}", cpu, **member_of("g")) for index, cpu in enumerate(cpus)]
     objects = [
@@ -61,8 +61,8 @@ def test_never_needs_a_proof(cpus, in_one_rack, never):
 
 
 @pytest.mark.parametrize(("kind", "never"), [("StatefulSet", True), ("Job", False)])
-def test_only_the_pods_of_a_batch_job_make_room_for_the_next(kind, never):
-    job = batch_job(parallelism=2) if kind == "Job" else made(kind, replicas=2, template=template(4))
+def test_oversized_stateful_set_never_fits_but_job_pods_can_run_in_turn(kind, never):
+    job = batch_job(parallelism=2) if kind == "Job" else new_job(kind, replicas=2, template=template(4))
     told = answer([node("a", 4), job, pod("w0", 4, "a", by=job), pod("w1", 4, by=job)], subject(job))
     assert (NEVER in headline_of(told).line) == never
 
@@ -71,13 +71,13 @@ def test_only_the_pods_of_a_batch_job_make_room_for_the_next(kind, never):
     ("holder", "waited", "advice"),
     [("Running", True, "wait"), ("Succeeded", True, "checkController"), ("Succeeded", False, "nextStep")],
 )
-def test_waiting_is_advised_while_it_can_end(holder, waited, advice):
+def test_waiting_for_a_workflow_lock_is_advised_only_while_its_owner_runs(holder, waited, advice):
     lock = "team/ConfigMap/limits/nightly"
-    job = made(
+    job = new_job(
         "Workflow", status={"phase": "Pending", "message": f"Waiting for {lock} lock. Lock status: 0/1"}
     )
     held = {"semaphore": {"holding": [{"semaphore": lock}]}}
-    other = made("Workflow", "first", status={"phase": holder, "synchronization": held})
+    other = new_job("Workflow", "first", status={"phase": holder, "synchronization": held})
     if waited:
         job["metadata"]["creationTimestamp"] = "2020-01-01T00:00:00Z"
     told = answer([node("a", 4), pod("other", 1, "a"), job, other], subject(job), forks=9)
@@ -86,7 +86,7 @@ def test_waiting_is_advised_while_it_can_end(holder, waited, advice):
 
 def rollout(replicas, *, new_cpu=4, waiting=1, new_spec=None, **limits):
     """Each old Pod fills a node."""
-    web = made(
+    web = new_job(
         "Deployment",
         replicas=replicas,
         template=template(new_cpu, **(new_spec or {})),
@@ -96,7 +96,9 @@ def rollout(replicas, *, new_cpu=4, waiting=1, new_spec=None, **limits):
     for revision, (name, size) in enumerate((("old", replicas), ("new", 1))):
         labels, is_old = {"pod-template-hash": name}, name == "old"
         cpu, spec = (4, {}) if is_old else (new_cpu, new_spec or {})
-        part = made("ReplicaSet", name, by=web, labels=labels, replicas=size, template=template(cpu, **spec))
+        part = new_job(
+            "ReplicaSet", name, by=web, labels=labels, replicas=size, template=template(cpu, **spec)
+        )
         part["metadata"]["annotations"] = {"deployment.kubernetes.io/revision": str(revision)}
         objects.append(part)
         places = [f"n{index}" for index in range(size)] if is_old else [None] * waiting
@@ -110,7 +112,7 @@ def strategies(told):
     return [each.change for each in told.would_help if each.proved and each.commands]
 
 
-def test_a_new_pod_waits_for_the_room_of_the_old_ones():
+def test_rollout_blocked_by_resources_of_old_pods_gets_strategy_remedies():
     told = answer(rollout(3), "Deployment/team/train", forks=40)
     assert answer(rollout(3), "Pod/team/new-0").findings[0].text == told.findings[0].text
     assert told.findings[0].summary == "its rollout waits for the resources of its own old Pods"
@@ -122,7 +124,7 @@ def test_a_new_pod_waits_for_the_room_of_the_old_ones():
     ]
 
 
-def test_a_new_pod_waits_for_the_quota_of_the_old_one():
+def test_rollout_blocked_by_quota_of_old_pod_gets_recreate_remedy():
     amounts = {"requests.cpu": "4"}
     quota = thing("ResourceQuota", "cpu", spec={"hard": amounts}, status={"hard": amounts, "used": amounts})
     told = answer([*rollout(1, waiting=0), quota], "Deployment/team/train", forks=40)
@@ -131,7 +133,7 @@ def test_a_new_pod_waits_for_the_quota_of_the_old_one():
     assert all(each.loses for each in told.would_help if each.kind == "changeStrategy")
 
 
-def test_the_surge_cannot_fill_a_gang():
+def test_rollout_with_surge_below_gang_minimum_gets_max_surge_remedy():
     objects = [*rollout(2, new_spec=member_of("g")), gang("g", 2), node("spare", 8)]
     told = answer(objects, "Deployment/team/train", forks=40)
     assert told.findings[0].summary == "its rollout waits for a gang that the surge cannot fill"
@@ -145,7 +147,7 @@ def test_the_surge_cannot_fill_a_gang():
         pytest.param(rollout(4), id="the controller may still remove an old Pod"),
     ],
 )
-def test_the_rollout_is_not_blamed(objects):
+def test_rollout_is_not_blamed_if_pod_is_too_large_or_old_pod_can_be_removed(objects):
     told = answer(objects, "Deployment/team/train")
     assert told.findings[0].code == "scheduling.resources"
     assert "scheduling.rollout" not in [each.code for each in told.findings]

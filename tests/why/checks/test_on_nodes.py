@@ -204,7 +204,7 @@ def ask(tmp_path):
         ({**CREATING, "on": "n2"}, [], "nodeGone", "node n2"),
     ],
 )
-def test_a_bound_pod_that_does_not_run(ask, status, events, code, words):
+def test_each_failure_of_a_bound_pod_gives_its_startup_finding(ask, status, events, code, words):
     found = ask([node(), *job(status), *events])
     assert [each for each in found if each.startswith("startup.")] == [f"startup.{code}"]
     assert words in found[f"startup.{code}"]
@@ -234,11 +234,11 @@ NO_DRIVER = "nvidia-container-cli: initialization error: nvml error: driver not 
         ),
     ],
 )
-def test_what_a_runtime_or_a_controller_means(ask, status, said, words):
+def test_pull_sandbox_and_attach_errors_are_explained_in_plain_words(ask, status, said, words):
     assert words in " ".join(ask([node(), *job(status), *([event(*said)] if said else [])]).values())
 
 
-def test_a_sidecar_is_no_init_container_that_must_end(ask):
+def test_running_sidecar_gives_sidecar_finding_instead_of_init_running(ask):
     spec = spec_of(initContainers=[{"name": "prepare", "restartPolicy": "Always"}])
     assert list(ask([node(), *job(on_node({"running": {}}, **IN_INIT), spec=spec)])) == [
         "startup.sidecarNotStarted"
@@ -253,13 +253,13 @@ def test_a_sidecar_is_no_init_container_that_must_end(ask):
         pytest.param(job(REJECTED, RUNNING, size=1), id="a rejected Pod was replaced"),
     ],
 )
-def test_what_is_no_cause(ask, objects):
+def test_old_warning_late_crash_or_replaced_pod_gives_no_blocking_finding(ask, objects):
     assert ask([node(), *objects]) == {}
 
 
 @pytest.mark.parametrize(("minimum", "codes"), [(2, []), (3, ["startup.imagePull"])])
 @pytest.mark.parametrize("is_job_read", [True, False])
-def test_a_gang_needs_only_its_minimum(ask, minimum, codes, is_job_read):
+def test_failing_member_is_reported_only_if_gang_is_below_its_minimum(ask, minimum, codes, is_job_read):
     policy = {"schedulingPolicy": {"gang": {"minCount": minimum}}}
     gang = made("PodGroup", "gang", "scheduling.k8s.io/v1beta1", spec=policy)
     read, *members = job(
@@ -269,7 +269,7 @@ def test_a_gang_needs_only_its_minimum(ask, minimum, codes, is_job_read):
     assert [code for code in found if code.startswith("startup.")] == codes
 
 
-def test_equal_faults_are_counted(ask):
+def test_pods_with_the_same_fault_are_counted_in_one_finding(ask):
     found = ask([node(gpus=16), *job(RUNNING, waiting("ErrImagePull"), waiting("ImagePullBackOff"))])
     assert "2 of its 3 Pods cannot get an image" in found["startup.imagePull"]
 
@@ -292,7 +292,9 @@ def test_pods_that_have_succeeded_do_not_hide_a_fault(ask):
     ],
 )
 @pytest.mark.parametrize("is_ahead", [False, True])
-def test_a_resource_that_is_not_busy(ask, nodes, resource, code, words, is_ahead):
+def test_unhealthy_absent_or_misspelled_resource_gets_its_own_finding(
+    ask, nodes, resource, code, words, is_ahead
+):
     spec, code = spec_of(resource), f"scheduling.{code}"
     objects = [*nodes, *(job(spec=spec, size=1, suspend=True) if is_ahead else job(REFUSED, spec=spec))]
     text = ask(objects)[code]
@@ -317,7 +319,7 @@ def daemon(name, status):
 
 
 @pytest.mark.parametrize("without", [node(gpus=None), node(gpus=0), node(gpus=0, capacity=8)])
-def test_the_driver_that_fails_is_named(ask, without):
+def test_crashing_gpu_driver_pod_is_named_when_node_offers_no_gpus(ask, without):
     waits = daemon("nvidia-container-toolkit", on_node({"running": {}}, **IN_INIT))
     others = [daemon(name, crashing()) for name in ("csi-driver", "nvidia-dcgm-exporter")]
     objects = [without, waits, *others, *job(REFUSED)]
@@ -336,14 +338,14 @@ def test_a_driver_is_not_blamed_for_a_misspelt_resource(ask):
     [(1, 91, True), (1, 89, False), (2, 91, False)],
     ids=["stuck", "early", "too large"],
 )
-def test_a_holder_that_is_stuck_in_terminating(ask, size, after, is_named):
+def test_terminating_pod_is_blamed_only_if_overdue_and_its_removal_helps(ask, size, after, is_named):
     holder = job(RUNNING, name="old")[1]
     holder["metadata"] |= {"deletionTimestamp": "2026-01-01T10:00:30Z", "deletionGracePeriodSeconds": 30}
     found = ask([node(gpus=4), holder, *job(*[REFUSED] * size)], after=after)
     assert ("Pod team/old-0 on n1" in found.get("scheduling.heldByTerminating", "")) == is_named
 
 
-def test_a_scheduler_that_says_nothing(ask):
+def test_pod_untried_by_its_custom_scheduler_reports_scheduler_missing(ask):
     spec, code = spec_of(schedulerName="batch"), "scheduling.noScheduler"
     objects = [node(), *job(UNTRIED, spec=spec)]
     assert ask(objects)[code].startswith("waits")
@@ -353,7 +355,7 @@ def test_a_scheduler_that_says_nothing(ask):
     assert code not in ask([node(), *job(UNTRIED)], after=3600)
 
 
-def test_a_scheduler_that_has_stopped(ask):
+def test_scheduler_that_bound_no_pod_since_the_job_came_is_reported_missing(ask):
     spec = spec_of(schedulerName="batch")
     earlier = job({"on": "n1", "phase": "Running"}, name="other", spec=spec)
     earlier[1]["metadata"]["creationTimestamp"] = "2025-12-01T10:00:00Z"
@@ -362,7 +364,7 @@ def test_a_scheduler_that_has_stopped(ask):
     assert "no Pod since this job came" in ask(objects, after=3600)["scheduling.noScheduler"]
 
 
-def test_a_deadlock_and_the_way_out(ask):
+def test_two_half_started_jobs_give_deadlock_finding_that_remedy_clears(ask):
     objects = [node(), *job(RUNNING, REFUSED), *job(RUNNING, REFUSED, name="rival")]
     assert "deadlock with Job rival" in ask(objects)["scheduling.deadlock"]
     assert "scheduling.deadlock" not in ask(objects, then="scheduling.deadlock")
@@ -382,7 +384,7 @@ def test_a_deadlock_and_the_way_out(ask):
         ),
     ],
 )
-def test_what_is_no_deadlock(ask, others):
+def test_no_deadlock_is_reported_if_a_job_can_end_or_never_fits_alone(ask, others):
     assert "scheduling.deadlock" not in ask([*others, *job(RUNNING, REFUSED)])
 
 
@@ -438,7 +440,7 @@ AT_LIMITS = "Failed to schedule pod, all available instance types exceed limits 
         ),
     ],
 )
-def test_what_an_autoscaler_said(ask, events, code, words):
+def test_autoscaler_events_are_reported_as_refused_scale_up_or_coming_node(ask, events, code, words):
     assert words in ask([node(gpus=2), *job(REFUSED), *events])[f"scheduling.{code}"]
     assert ask([node(), *job(RUNNING), *events]) == {}
 
@@ -451,7 +453,7 @@ def test_what_an_autoscaler_said(ask, events, code, words):
         (labelled(node(gpus=None), "karpenter.sh/registered"), True),
     ],
 )
-def test_a_node_that_karpenter_names_may_be_an_old_one(ask, named, is_coming):
+def test_node_nominated_by_karpenter_counts_as_coming_only_until_initialized(ask, named, is_coming):
     said = event("Nominated", "Pod should schedule on: nodeclaim/gpu-x, node/n1", "karpenter")
     assert ("scheduling.nodeComing" in ask([named, *job(REFUSED), said])) == is_coming
 
@@ -460,7 +462,7 @@ def test_a_node_that_karpenter_names_may_be_an_old_one(ask, named, is_coming):
     ("claim", "written_in", "code"),
     [("gpu-x", "default", "noScaleUp"), ("gpu-y", "default", "nodeComing"), ("gpu-x", "team", "nodeComing")],
 )
-def test_a_node_claim_for_which_the_cloud_has_no_capacity(ask, claim, written_in, code):
+def test_capacity_error_of_nominated_node_claim_is_reported_as_failed_scale_up(ask, claim, written_in, code):
     nominated = event("Nominated", "Pod should schedule on: nodeclaim/gpu-x", "karpenter")
     failed = event(
         "InsufficientCapacityError", f"NodeClaim {claim} event: none", "karpenter", claim, second=2
@@ -472,7 +474,7 @@ def test_a_node_claim_for_which_the_cloud_has_no_capacity(ask, claim, written_in
     assert "NodeClaim gpu-x" in found[f"scheduling.{code}"]
 
 
-def test_an_autoscaler_does_not_hold_a_pod_that_fits_now(ask):
+def test_autoscaler_refusal_is_not_reported_for_a_pod_that_fits_now(ask):
     assert "scheduling.noScaleUp" not in ask([node(), *job(REFUSED), AT_MOST])
 
 
@@ -483,12 +485,12 @@ def test_an_autoscaler_does_not_hold_a_pod_that_fits_now(ask):
         ('running Bind plugin "DefaultBinder": admission webhook "guard" denied the request', "blocks: "),
     ],
 )
-def test_a_failed_binding(ask, message, words):
+def test_binding_timeout_gives_status_waits_and_webhook_denial_blocks(ask, message, words):
     status = {"phase": "Pending", "conditions": [{**NO_GPU, "reason": "SchedulerError", "message": message}]}
     assert ask([node(), *job(status)])["binding.failed"].startswith(words)
 
 
-def test_a_volume_that_is_not_made(ask):
+def test_unprovisioned_pvc_is_reported_as_waiting_or_provisioning_failed(ask):
     claim = made(
         "PersistentVolumeClaim",
         "data",

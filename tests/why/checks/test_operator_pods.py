@@ -1,4 +1,4 @@
-"""What is said of the operator of a job without a status, and what is kept of the operator's settings."""
+"""Findings about the operator of a job without a status, and the operator settings that are recorded."""
 
 import json
 
@@ -13,7 +13,7 @@ from ganger.domain.workloads.read_kinds.field_selection import pick_declared_fie
 from ganger.sources.reading.dump_writer import write_dump
 from ganger.sources.reading.files import ReadTally, open_file_source
 from ganger.why.question import why_job
-from support.objects.job_objects import NODE, TEMPLATE, made, replicated, subject
+from support.objects.job_objects import NODE, TEMPLATE, new_job, replicated, subject
 from support.questions.asking import answer, case_of
 from support.questions.creating import spec_of, thing
 
@@ -39,7 +39,7 @@ def installed(name, *args):
 
 
 def unhandled(kind, **spec):
-    return {key: value for key, value in made(kind, **spec).items() if key != "status"}
+    return {key: value for key, value in new_job(kind, **spec).items() if key != "status"}
 
 
 CLUSTER = [NODE, running("dns", "kube-system"), running("web", "team")]
@@ -60,7 +60,7 @@ def test_every_custom_kind_with_a_reader_has_an_operator():
         (FLINK, "flink-operator"),
     ],
 )
-def test_the_state_of_the_operator_is_told(job, name):
+def test_job_without_status_reports_operator_state_and_command(job, name):
     for objects, words, command in [
         (installed("ingress-controller"), "be installed", "get deployments"),
         (installed(name), "this kind, runs", f"logs {name}-1 --all-containers -n ops"),
@@ -84,7 +84,7 @@ def test_an_operator_is_not_called_absent_if_names_are_redacted():
     assert "cannot tell whether its operator runs" in told.findings[0].text
 
 
-def test_a_missing_operator_is_told_beside_a_quota():
+def test_missing_operator_is_reported_after_exceeded_quota():
     quota = thing("ResourceQuota", "q", spec={"hard": {"pods": "0"}}, status={"hard": {"pods": "0"}})
     first, second, *_ = answer([*CLUSTER, TORCH, quota], subject(TORCH)).findings
     assert first.code == "creation.quotaExceeded"

@@ -1,4 +1,4 @@
-"""Placement and queues as findings: what is ahead, when a job has started, and when ganger agrees."""
+"""Findings about placement and queues, when a job has started, and agreement with the scheduler."""
 
 import json
 from copy import deepcopy
@@ -32,7 +32,7 @@ def finding(told, code):
     return found
 
 
-def test_a_bound_gang_without_its_image_is_not_said_to_run():
+def test_bound_gang_in_image_pull_backoff_has_not_started():
     found = of_kind(objects("native"), "Node", "Pod", "PodGroup")
     for number, member in enumerate(of_kind(found, "Pod"), 1):
         member["spec"]["nodeName"] = f"n{number}"
@@ -48,7 +48,7 @@ def test_a_bound_gang_without_its_image_is_not_said_to_run():
     assert "running" not in told.note
 
 
-def test_a_node_that_came_after_the_refusal():
+def test_gang_fits_now_if_node_was_added_after_scheduler_refused_it():
     found = objects("native")
     late = node("n4", gpu=4, cpu=8)
     late["metadata"] |= {"uid": "n4", "creationTimestamp": "2026-12-17T07:48:00Z"}
@@ -58,7 +58,7 @@ def test_a_node_that_came_after_the_refusal():
     assert (told.agrees, told.cause) == (True, None)
 
 
-def test_volcano_holds_a_gang_for_which_there_is_no_room():
+def test_unadmitted_volcano_gang_without_room_is_blocked_by_resources():
     told = answer(objects("volcano"), TRAIN, forks=200)
     assert codes(told)[:2] == [("scheduling.room", "blocks"), ("queue.notAdmitted", "waits")]
     assert (told.cause.kind, told.agrees) == ("resources", True)
@@ -66,7 +66,7 @@ def test_volcano_holds_a_gang_for_which_there_is_no_room():
     assert (tested[0], tested[-1]) == ("lower minAvailable of Job train from 3 to 2", "add a node like n1")
 
 
-def test_quota_and_room_are_both_short():
+def test_short_quota_and_short_room_are_both_reported_quota_first():
     told = answer([each for each in objects("kueue") if each["metadata"]["name"] != "n2"], TRAIN, forks=200)
     assert codes(told)[:2] == [("queue.quotaExceeded", "blocks"), ("scheduling.room", "wouldBlock")]
     assert told.agrees is None
@@ -75,7 +75,7 @@ def test_quota_and_room_are_both_short():
     assert remains["addNodes"] == "its queue lacks quota"
 
 
-def test_either_of_two_flavors_is_enough():
+def test_quota_remedy_is_offered_for_each_of_two_flavors():
     found = of_kind(objects("kueue"), "Node", "Job", "Workload")
     for condition in of_kind(found, "Workload")[0]["status"]["conditions"]:
         condition["message"] += ", " + condition["message"].partition(": ")[2].replace("h100", "a100")
@@ -89,7 +89,7 @@ def test_either_of_two_flavors_is_enough():
     ]
 
 
-def test_only_the_job_and_the_nodes_were_saved():
+def test_suspended_job_without_queue_objects_is_gated_but_has_room():
     told = answer(of_kind(objects("kueue"), "Job", "Node"), TRAIN)
     assert (told.object.subject, told.verdict, told.started) == (TRAIN, VerdictKind.GATED, False)
     assert told.findings[0].status in ("blocks", "waits")
@@ -97,13 +97,13 @@ def test_only_the_job_and_the_nodes_were_saved():
 
 
 @pytest.mark.parametrize(("name", "summary"), [("half", "2 of its 4 Pods"), ("none", "its 2 Pods")])
-def test_a_quota_refuses_pods_for_which_there_is_room(name, summary):
+def test_resource_quota_blocks_pod_creation_although_nodes_have_room(name, summary):
     told = answer(objects("job-over-resource-quota", GANGS), f"Job/team/{name}")
     assert (told.started, told.findings[0].summary) == (False, f"{summary} cannot be created")
     assert finding(told, "scheduling.room").summary == "there is room on the nodes for its 2 Pods"
 
 
-def test_after_the_quota_there_is_room_for_only_one():
+def test_lack_of_room_behind_resource_quota_is_marked_would_block():
     found = of_kind(objects("job-over-resource-quota", GANGS), "Job", "ResourceQuota")
     room = finding(answer([*found, node("small", cpu=1)], "Job/team/none"), "scheduling.room")
     assert (room.status, room.summary) == ("wouldBlock", "there is room for only 1 of its 2 Pods")
@@ -116,7 +116,7 @@ def test_a_required_topology_is_judged_without_the_queues():
     assert "0/2 racks fit" in told.findings[0].text
 
 
-def test_a_workload_that_has_finished_lacks_nothing():
+def test_finished_workload_is_reported_as_finished_not_waiting():
     told = answer(objects("kueue-finished", GANGS), TRAIN)
     assert describe_job_state(told) == "has finished"
     assert "finished at 2026-12-17T07:10:00Z" in told.findings[0].text
@@ -124,7 +124,7 @@ def test_a_workload_that_has_finished_lacks_nothing():
 
 
 @pytest.mark.parametrize("has_job", [False, True])
-def test_a_workload_in_a_worker_cluster_is_to_be_asked_about_there(has_job):
+def test_multikueue_workload_refers_user_to_its_worker_cluster(has_job):
     [job] = of_kind(objects("kueue"), "Job")
     job["metadata"]["uid"] = "job-train"
     job["spec"] |= {"suspend": False, "managedBy": "kueue.x-k8s.io/multikueue"}
@@ -134,13 +134,13 @@ def test_a_workload_in_a_worker_cluster_is_to_be_asked_about_there(has_job):
     assert (told.started, told.quorum, told.waiting_since) == (None, None, None)
 
 
-def test_an_annotation_names_the_group_of_a_pod():
+def test_kueue_pod_group_from_annotation_reports_too_few_pods_once():
     told = answer(objects("kueue-group-annotation", GANGS), "Pod/default/train-0")
     assert told.findings[0].text.startswith("it has too few Pods: 2 of 3 Pods exist")
     assert not any("2 of 3" in each.text for _, each in secondary_findings(told))
 
 
-def test_what_decides_and_is_not_read_is_named():
+def test_unsupported_topology_request_gives_cannot_tell_and_is_named():
     found, unread = objects("kueue-topology", GANGS), "spec.podSets.topologyRequest"
     [pods] = of_kind(found, "Workload")[0]["spec"]["podSets"]
     pods["topologyRequest"] = {"podSetSliceRequiredTopology": "example.com/rack", "podSetSliceSize": 3}
@@ -159,13 +159,13 @@ def test_what_decides_and_is_not_read_is_named():
         pytest.param("1 NodeUnfitPod", None, ("plugin",), id="an extender"),
     ],
 )
-def test_agreement_needs_the_same_cause(reason, agrees, not_judged):
+def test_why_agrees_with_scheduler_message_only_for_same_cause(reason, agrees, not_judged):
     waiting = refused(pod("a", gpu=2), f"0/1 nodes are available: {reason}.")
     told = answer([node("n1", gpu=1), waiting], "Pod/default/a")
     assert (told.agrees, told.not_judged) == (agrees, not_judged)
 
 
-def test_the_finding_about_single_pods_speaks_of_their_job():
+def test_finding_for_non_gang_job_counts_all_its_unfitting_pods():
     assert (
         answer(report("taint"), "Job/team-bi/tune").findings[0].summary
         == "its 2 Pods do not fit, even if all other jobs end"
@@ -178,7 +178,7 @@ def test_a_job_that_was_not_read_has_started_if_all_its_pods_run():
     assert {status for _, status in codes(told)} == {"unknown"}
 
 
-def test_a_deleted_job_tells_first_why_it_waited(tmp_path):
+def test_deleted_job_lists_cause_of_its_wait_before_its_deletion(tmp_path):
     found = report("fragmented")
     own = [each for each in of_kind(found, "Job", "Pod") if each["metadata"]["name"].startswith("tune")]
     gone = [{**change, "type": "DELETED"} for change in added(*sorted(own, key=lambda each: each["kind"]))]

@@ -21,7 +21,7 @@ def one(objects, kind, name):
     return next(each for each in objects if each["kind"] == kind and name in each["metadata"]["name"])
 
 
-def words(told):
+def findings_text(told):
     return " ".join(each.text for each in told.findings)
 
 
@@ -52,10 +52,10 @@ def test_a_volcano_job_that_exceeds_the_cluster_cannot_start():
 
 @pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("name", CAUSES)
-def test_the_cause_and_its_remedy(name):
+def test_saved_queue_cases_give_expected_cause_and_remedy(name):
     subject, cause, remedy = CAUSES[name]
     told = answer(saved(name), subject, forks=50)
-    assert cause in words(told)
+    assert cause in findings_text(told)
     assert any(remedy in each.change and not each.remains for each in told.would_help), told.would_help
     assert "scheduling.noScheduler" not in dict(codes(told))
 
@@ -69,7 +69,7 @@ def test_the_cause_and_its_remedy(name):
     ],
     ids=lambda condition: condition["reason"],
 )
-def test_a_workload_outside_its_queue_is_ahead_of_no_other(condition):
+def test_workload_excluded_from_queue_does_not_block_later_jobs(condition):
     objects = saved("kueue-gated-head")
     workload = one(objects, "Workload", "job-fit")
     del workload["metadata"]["annotations"], one(objects, "Job", "fit")["metadata"]["annotations"]
@@ -78,29 +78,29 @@ def test_a_workload_outside_its_queue_is_ahead_of_no_other(condition):
     assert "queue.behindAnother" not in dict(codes(answer(objects, "Job/lab/next")))
 
 
-def test_a_gate_holds_a_job_that_has_no_workload_yet():
+def test_admission_gate_is_reported_for_job_without_workload():
     objects = [each for each in saved("kueue-admission-gated") if each["kind"] != "Workload"]
-    assert ADMISSION_GATES in words(answer(objects, FIT))
+    assert ADMISSION_GATES in findings_text(answer(objects, FIT))
 
 
 def test_claims_that_kueue_has_not_counted_are_not_judged():
     told = answer(saved("kueue-dra-submitted"), FIT)
-    assert "resourceClaims g, which ganger does not model" in words(told)
+    assert "resourceClaims g, which ganger does not model" in findings_text(told)
     assert "queue.hasQuota" not in dict(codes(told))
 
 
-def test_layers_of_slices_are_not_judged():
+def test_multi_layer_topology_slices_are_reported_as_not_modelled():
     objects, layers = saved("kueue-admission-gated"), [{"topology": "rack", "size": 1}]
     job, workload = one(objects, "Job", "fit"), one(objects, "Workload", "fit")
     del job["metadata"]["annotations"], workload["metadata"]["annotations"], workload["status"]
     workload["spec"]["podSets"][0]["topologyRequest"] = {"podsetSliceRequiredTopologyConstraints": layers}
-    assert "Constraints rack, which ganger does not model" in words(answer(objects, FIT))
+    assert "Constraints rack, which ganger does not model" in findings_text(answer(objects, FIT))
     objects.remove(workload)
     job["spec"]["template"]["metadata"] = {"annotations": {SLICE_LAYERS: json.dumps(layers)}}
-    assert SLICE_LAYERS in words(answer(objects, FIT))
+    assert SLICE_LAYERS in findings_text(answer(objects, FIT))
 
 
-def test_an_admission_check_is_quoted_and_its_next_answer_is_not_guessed():
+def test_admission_check_message_is_quoted_and_no_remedy_is_proved():
     told = answer(saved("kueue-provisioning-retry"), "Job/lab/distil", forks=50)
     assert "Max nodepool size reached" in told.findings[0].said.message
     assert not any(each.proved for each in told.would_help)
@@ -109,13 +109,13 @@ def test_an_admission_check_is_quoted_and_its_next_answer_is_not_guessed():
 @pytest.mark.parametrize(
     ("gate", "counts"), [("example.com/data", False), ("scheduling.volcano.sh/queue-allocation-gate", True)]
 )
-def test_volcano_counts_only_pods_with_its_own_gate(gate, counts):
+def test_gated_pod_uses_volcano_quota_only_with_queue_allocation_gate(gate, counts):
     objects = saved("volcano-gated-holds-nothing")
     one(objects, "Pod", "old")["spec"]["schedulingGates"] = [{"name": gate}]
-    assert ("used by Job old" in words(answer(objects, FIT))) is counts
+    assert ("used by Job old" in findings_text(answer(objects, FIT))) is counts
 
 
-def test_a_group_whose_pods_were_not_read_is_not_deleted():
+def test_no_remedy_deletes_pod_group_whose_pods_were_not_read():
     objects = saved("stale-inqueue-queue")
     one(objects, "PodGroup", "leftover")["metadata"]["namespace"] = "other"
     unrelated = {"name": "web", "namespace": "default", "uid": "web"}
@@ -123,5 +123,5 @@ def test_a_group_whose_pods_were_not_read_is_not_deleted():
         {"apiVersion": "v1", "kind": "Pod", "metadata": unrelated, "spec": {"containers": [{"name": "c"}]}}
     )
     told = answer(objects, TRAIN)
-    assert "leftover" in words(told)
+    assert "leftover" in findings_text(told)
     assert not any("delete" in each.change for each in told.would_help)

@@ -1,4 +1,4 @@
-"""What `why` says under the policy gpu of avoided nodes, stuck Pods, paused preemptions and heads."""
+"""`why` under the policy gpu: avoided nodes, stuck Pods, paused preemptions and head Pods."""
 
 import pytest
 
@@ -38,16 +38,20 @@ def simulated(sqlite_store):
     def ask(memory, subject, level=1):
         kind, name = subject.split("/")
         cluster = in_log(memory, EventLog(sqlite_store, "simulated"))
-        return short(why(cluster, kind_named(kind), f"default/{name}", level=level, budget=SearchBudget(200)))
+        return assert_short(
+            why(cluster, kind_named(kind), f"default/{name}", level=level, budget=SearchBudget(200))
+        )
 
     return ask
 
 
 def ask(cluster, key="red/train", **how):
-    return short(why_job(cluster.world.cluster, Ref.parse(f"Job/{key}"), budget=SearchBudget(200), **how))
+    return assert_short(
+        why_job(cluster.world.cluster, Ref.parse(f"Job/{key}"), budget=SearchBudget(200), **how)
+    )
 
 
-def short(told):
+def assert_short(told):
     text = render_why(told).plain
     assert len(text.splitlines()) <= MAX_ANSWER_LINES
     assert "--force" not in text
@@ -97,7 +101,7 @@ def close(cluster, name):
         ),
     ],
 )
-def test_a_job_is_told_which_node_it_skips(staged, fault, seconds, reason, step):
+def test_avoided_node_finding_names_node_reason_and_remedies(staged, fault, seconds, reason, step):
     cluster = staged(2).submit("blue/other").break_node("n1", fault).submit("red/train").run(seconds)
     told = ask(cluster, level=3)
     assert list(texts(told)) == ["nodeAvoided", "holdsLater"]
@@ -150,7 +154,7 @@ def test_waiting_does_not_help_a_gang_that_needs_the_closed_node(staged, size, h
     assert not any(each.startswith("delete") for each in proved(told))
 
 
-def test_a_skipped_node_does_not_lack_pod_slots(staged):
+def test_avoided_node_is_not_reported_as_lacking_pod_slots(staged):
     cluster = staged(3).submit("blue/other").break_node("n1", Fault.DENIED).submit("blue/more").run(30)
     cluster.submit("red/train", gpus=4).run(100)
     pinned = pod("pinned", gpu=8, node="n1", schedulerName="default-scheduler", priority=0)
@@ -162,14 +166,14 @@ def test_a_skipped_node_does_not_lack_pod_slots(staged):
     assert not any("slots" in each for each in untested(told))
 
 
-def test_a_job_that_needs_the_refusing_node_is_told_of_that_node(staged):
+def test_refused_binding_to_only_node_is_reported_as_main_cause(staged):
     told = ask(staged(1).break_node("n0", Fault.DENIED).submit("red/train").run(100))
     assert "the API server refused its binding to n0" in told.findings[0].text
     assert told.findings[0].code == "scheduling.nodeRefuses"
     assert not any(each.startswith("delete") for each in proved(told))
 
 
-def test_a_lost_member_with_its_own_node_and_a_spare_node_is_counted_once(staged):
+def test_old_and_spare_node_are_reported_as_kept_for_one_lost_member(staged):
     cluster = staged(3).submit("red/train", 2).break_node("n0", Fault.REJECTS)
     lost = next(each.key for each in cluster.objects.on_nodes() if each.node == "n0")
     cluster.world.server.edit("Pod", lost, "status", phase="Failed")
@@ -181,14 +185,14 @@ def test_a_lost_member_with_its_own_node_and_a_spare_node_is_counted_once(staged
 # Withheld preemptions
 
 
-def test_pods_that_run_on_are_named_as_the_reason_for_no_reservation(staged):
+def test_never_ending_pods_are_named_as_reason_for_no_reservation(staged):
     cluster = staged(1).break_node("n0", Fault.REFILLED).submit("red/train").run(10)
     assert texts(ask(cluster))["holdsLater"].startswith(
         "no nodes are reserved for it: it needs the capacity of Pods that do not end by themselves: "
     )
 
 
-def test_the_events_of_a_pod_are_not_also_those_of_its_gang(staged):
+def test_pod_warning_events_are_not_attributed_to_the_gang(staged):
     cluster = staged(2)
     for name in ("n0", "n1"):
         cluster.break_node(name, Fault.DENIED)
@@ -204,7 +208,7 @@ def test_the_events_of_a_pod_are_not_also_those_of_its_gang(staged):
     assert [Ref.parse(each).kind for each in warned] == ["Pod", "Pod"]
 
 
-def test_a_paused_preemption_says_until_when(staged):
+def test_paused_preemption_finding_gives_end_time_of_pause(staged):
     cluster = staged(1).break_node("n0", Fault.REFILLED).submit("red/train", priority=10).run(140)
     told = ask(cluster, level=3)
     assert told.findings[0].text.startswith(
@@ -215,7 +219,7 @@ def test_a_paused_preemption_says_until_when(staged):
     assert not any(each.evicts for each in told.would_help)
 
 
-def test_a_preemption_that_would_be_in_vain_names_the_claim(staged):
+def test_futile_preemption_for_dra_pod_is_reported_as_would_not_bind(staged):
     world = staged(0).world
     for manifest in (
         node("n1", cpu="1"),
@@ -227,7 +231,7 @@ def test_a_preemption_that_would_be_in_vain_names_the_claim(staged):
     world.settle()
     world.server.put(pod("high", cpu="1", gpu=1, priority=10, schedulerName="ganger"))
     world.settle()
-    told = short(why(world.cluster, kind_named("Pod"), "default/high", budget=SearchBudget(200)))
+    told = assert_short(why(world.cluster, kind_named("Pod"), "default/high", budget=SearchBudget(200)))
     assert next(iter(texts(told))) == "wouldNotBind"
     assert "ganger" in told.findings[0].clauses[0]
     assert (told.outlook, proved(told)) == ("stuck", set())
@@ -246,7 +250,7 @@ def test_a_preemption_that_would_be_in_vain_names_the_claim(staged):
         ),
     ],
 )
-def test_a_stuck_pod_in_the_way_is_the_cause(staged, fault, priority, seconds, reason):
+def test_stuck_terminating_pod_using_needed_node_is_main_cause(staged, fault, priority, seconds, reason):
     cluster = staged(1).submit("blue/old", replaces_terminating=False).break_node("n0", fault)
     told = ask(cluster.submit("red/train", priority=priority).run(seconds))
     assert told.findings[0].code == "scheduling.heldByTerminating"
@@ -282,13 +286,13 @@ def test_a_stuck_member_that_is_not_replaced_is_the_cause(staged, seconds, statu
 
 
 @pytest.mark.parametrize(("count", "is_told"), [(2, True), (3, False)])
-def test_a_stuck_member_is_told_until_its_replacement_runs(staged, count, is_told):
+def test_stuck_member_is_reported_until_its_replacement_runs(staged, count, is_told):
     told = ask(staged(count).submit("red/train", 2).break_node("n1", Fault.DIES).run(330))
     assert ("memberStuck" in texts(told)) is is_told
     assert told.started is not is_told
 
 
-def test_a_simulated_cluster_has_stuck_pods_too(simulated):
+def test_simulated_cluster_reports_pod_stuck_on_unreachable_node(simulated):
     cluster = GpuCluster(*nodes(1)).submit(job("old", 8, terminationGracePeriodSeconds=3600))
     unreachable = {"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}
     cluster.submit([{**nodes(1)[0], "spec": {"taints": [unreachable]}}]).delete("Pod", "default/old")
@@ -319,7 +323,7 @@ def test_a_task_that_lacks_pods_is_named(simulated):
 
 
 @pytest.mark.parametrize(("size", "outlook"), [(2, "waiting"), (3, "stuck")])
-def test_affinity_among_members_is_told_as_one_rack(simulated, size, outlook):
+def test_pod_affinity_among_members_is_reported_as_rack_topology(simulated, size, outlook):
     term = {"labelSelector": {"matchLabels": {"app": "g"}}, "topologyKey": "rack"}
     affinity = {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
     cluster = GpuCluster(*nodes(4, per_rack=2)).submit(job("a", 1, node="n0"), job("b", 1, node="n2"))
@@ -344,10 +348,12 @@ def test_affinity_among_members_is_told_as_one_rack(simulated, size, outlook):
         ("waiting for the minTaskMember pods of each task to appear in scheduling queue", "neededMember"),
     ],
 )
-def test_a_dry_run_does_not_contradict_the_condition(others, said, code):
+def test_setback_in_pod_condition_overrides_dry_run_result(others, said, code):
     waiting = pod("p", gpu=8, schedulerName="ganger", priority=10)
     message = f"0/1 nodes are available: 1 Insufficient nvidia.com/gpu. {said}"
-    told = short(answer([node("n1", gpu=8), *others, refused(waiting, message)], "Pod/default/p", forks=50))
+    told = assert_short(
+        answer([node("n1", gpu=8), *others, refused(waiting, message)], "Pod/default/p", forks=50)
+    )
     assert list(texts(told)) == [code]
     assert (told.verdict, told.findings[0].agrees) == ("Unschedulable", None)
     assert untested(told)
@@ -360,7 +366,7 @@ def test_a_refused_binding_is_read_from_the_condition(others):
     waiting = pod("p", gpu=8, schedulerName="ganger", priority=10)
     waiting = refused(waiting, messages.binding_refused_text("default/p", "n1", denial))
     waiting["status"]["conditions"][0]["reason"] = "SchedulerError"
-    told = short(answer([node("n1", gpu=8), *others, waiting], "Pod/default/p", forks=50))
+    told = assert_short(answer([node("n1", gpu=8), *others, waiting], "Pod/default/p", forks=50))
     assert list(texts(told)) == ["binding.failed"]
     assert "ValidatingAdmissionPolicy frozen did not allow the binding" in told.findings[0].text
     assert told.verdict != "WaitingOnPreemption"
@@ -368,7 +374,7 @@ def test_a_refused_binding_is_read_from_the_condition(others):
 
 
 @pytest.mark.parametrize(("until", "code"), [("00:02:00", "preemptionPaused"), ("00:00:30", "preemption")])
-def test_a_pause_is_read_from_its_event_until_it_ends(until, code):
+def test_preemption_pause_is_read_from_event_until_it_expires(until, code):
     waiting = pod("p", gpu=8, schedulerName="ganger", priority=10)
     waiting["metadata"]["uid"] = "uid-p"
     pause = PreemptionPaused(entity="Pod/default/p", until=parse_rfc3339(f"2026-01-01T{until}Z"))
@@ -384,7 +390,7 @@ def test_a_pause_is_read_from_its_event_until_it_ends(until, code):
     }
     waiting = refused(waiting, "0/1 nodes are available: 1 Insufficient nvidia.com/gpu.")
     low = pod("low", gpu=8, node="n1", priority=0)
-    told = short(answer([node("n1", gpu=8), low, waiting, event], "Pod/default/p"))
+    told = assert_short(answer([node("n1", gpu=8), low, waiting, event], "Pod/default/p"))
     assert list(texts(told)) == [code]
     assert (told.verdict == "Unschedulable") is (code == "preemptionPaused")
 
@@ -393,7 +399,7 @@ def test_a_pause_is_read_from_its_event_until_it_ends(until, code):
 
 
 @pytest.mark.parametrize("seed", [3, 5, 6])
-def test_no_job_of_a_failing_cluster_is_said_to_fit_while_it_waits(sqlite_store, seed):
+def test_no_waiting_job_of_failing_cluster_is_reported_as_fitting(sqlite_store, seed):
     run, asked_at, codes = Run(seed, EventLog(sqlite_store, "failing")), {}, set()
     world = run.world
     while (now := run.objects.now) < VIRTUAL_START_US + DAY // 2:

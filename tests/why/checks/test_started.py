@@ -41,7 +41,7 @@ def dump(*objects):
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_the_exit_code_beside_a_real_kubelet(ganger, name):
+def test_why_exits_0_only_for_started_jobs_in_real_kubelet_cases(ganger, name):
     case = CASES[name]
     Path("watch.json").write_text("\n".join(map(json.dumps, added(*case["items"]))))
     assert ganger("log", "import", "watch.json").code == 0
@@ -53,7 +53,7 @@ def test_the_exit_code_beside_a_real_kubelet(ganger, name):
 
 
 @pytest.mark.parametrize("name", UNDER_WAY)
-def test_what_is_under_way_says_where_and_for_how_long_and_is_waiting(name):
+def test_startup_in_progress_names_node_and_age_and_counts_as_waiting(name):
     code, age = UNDER_WAY[name]
     with case_of(CASES[name]["items"], TRAIN) as case:
         headline = why_job(case.cluster, case.ref).findings[0]
@@ -71,7 +71,7 @@ def test_what_is_under_way_says_where_and_for_how_long_and_is_waiting(name):
         ("evicted-storage", ("startup.evicted", "blocks")),
     ],
 )
-def test_a_failure_counts_until_something_runs_in_its_place(name, headline):
+def test_crash_rejection_or_eviction_is_main_cause_until_a_pod_runs(name, headline):
     assert codes(answer(CASES[name]["items"], TRAIN))[0] == headline
 
 
@@ -90,7 +90,7 @@ def test_a_failure_counts_until_something_runs_in_its_place(name, headline):
         ("sysctl", "without net.core.somaxconn in securityContext.sysctls"),
     ],
 )
-def test_the_cause_is_followed_to_what_must_change(ganger, name, words):
+def test_why_names_root_cause_or_fix_for_kubelet_failures(ganger, name, words):
     out = ganger("why", *CASES[name]["ask"], "-f", dump(*CASES[name]["items"])).out
     assert words in " ".join(out.split())
 
@@ -107,7 +107,7 @@ def restarted(job, last_s):
     ("last_s", "this_s", "started"),
     [(12, 21, False), (12, 22, True), (595, 599, False), (595, 600, True), (600, 0, True)],
 )
-def test_a_container_that_has_crashed_must_outlast_its_last_run(last_s, this_s, started):
+def test_restarted_container_counts_as_started_after_outlasting_last_run(last_s, this_s, started):
     job = batch_job()
     with case_of([NODE, job, restarted(job, last_s)], subject(job)) as case:
         told = why_job(case.cluster, case.ref, now=RESTART + this_s * SECOND)
@@ -133,7 +133,7 @@ def test_the_wait_of_a_crashed_container_begins_at_its_restart_and_ends_with_tim
         (None, {"running": {}}, 21, True),
     ],
 )
-def test_a_sidecar_that_crashes_counts_while_the_main_container_runs(policy, main, this_s, started):
+def test_crashing_sidecar_means_not_started_while_main_container_runs(policy, main, this_s, started):
     job = batch_job()
     member = restarted(job, 12)
     member["spec"]["initContainers"] = [{"name": "proxy", "image": "proxy", "restartPolicy": policy}]
@@ -157,7 +157,7 @@ def test_a_sidecar_that_crashes_counts_while_the_main_container_runs(policy, mai
         (False, ["Started"], "startup.creating"),
     ],
 )
-def test_a_hook_runs_from_the_start_of_its_container(has_hook, reasons, code):
+def test_post_start_hook_is_reported_only_if_last_event_is_started(has_hook, reasons, code):
     items = deepcopy(CASES["pull-hangs"]["items"])
     pulling = next(each for each in items if each.get("reason") == "Pulling")
     items.remove(pulling)
@@ -179,7 +179,7 @@ def test_a_hook_runs_from_the_start_of_its_container(has_hook, reasons, code):
         ("train-nzdqg", "02:00:00", False),
     ],
 )
-def test_the_warning_of_a_pod_outlives_it_at_the_deadline(ganger, name, time, is_quoted):
+def test_job_past_deadline_quotes_warning_of_its_deleted_pod(ganger, name, time, is_quoted):
     items = deepcopy([each for each in CASES["deadline"]["items"] if each["kind"] != "Pod"])
     warning = next(each for each in items if each.get("reason") == "FailedMount")
     warning["involvedObject"]["name"] = name
@@ -188,13 +188,13 @@ def test_the_warning_of_a_pod_outlives_it_at_the_deadline(ganger, name, time, is
     assert ("s3-creds" in out, "larger activeDeadlineSeconds" in out) == (is_quoted, not is_quoted), out
 
 
-def test_a_pod_keeps_its_exit_code_and_says_that_it_does_not_run(ganger):
+def test_why_pod_exits_0_for_bound_pod_but_notes_it_does_not_run(ganger):
     file = dump(*CASES["pull-hangs"]["items"])
     code, out, _ = ganger("why", "pod/train-wcrv4", "-n", "team-a", "-f", file)
     assert (code, out.partition(": ")[0]) == (0, "Pod team-a/train-wcrv4 is Scheduled, but does not run")
 
 
-def audited(*objects):
+def write_audit_log(*objects):
     lines = []
     for version, made in enumerate(objects, 1):
         group, resource = made["apiVersion"].rpartition("/")[0], f"{made['kind'].lower()}s"
@@ -221,28 +221,28 @@ def audited(*objects):
 
 
 @pytest.mark.parametrize(("queue", "words"), [("lab", "Queue lab is not open"), ("other", "not all read")])
-def test_an_audit_log_shows_a_queue_but_not_that_one_is_missing(ganger, queue, words):
+def test_audit_log_reports_closed_queue_but_never_a_missing_queue(ganger, queue, words):
     api = "scheduling.volcano.sh/v1beta1"
     closed = {"apiVersion": api, "kind": "Queue", "metadata": {"name": "lab"}, "status": {"state": "Closed"}}
     gang = thing(
         "PodGroup", "train", api=api, spec={"minMember": 1, "queue": queue}, status={"phase": "Pending"}
     )
     gang["metadata"]["uid"] = "gang"
-    out = ganger("why", "podgroup/train", "-n", "team", "-f", audited(closed, gang)).out
+    out = ganger("why", "podgroup/train", "-n", "team", "-f", write_audit_log(closed, gang)).out
     assert words in out
     assert "does not exist" not in out
 
 
-def test_an_audit_log_without_statuses_cannot_tell(ganger):
+def test_audit_log_without_pod_status_cannot_tell_whether_job_runs(ganger):
     job = batch_job()
     bound = pod("train-0", job) | {"status": {"phase": "Pending"}}
-    code, out, error = ganger("why", "job/train", "-n", "team", "-f", audited(job, bound))
+    code, out, error = ganger("why", "job/train", "-n", "team", "-f", write_audit_log(job, bound))
     assert code == 1, error
     assert "may not have started" in out
     assert "bound; cannot tell whether it runs" in out
 
 
-def test_without_pods_nothing_is_said_about_pods(ganger):
+def test_dump_without_pods_gives_cannot_tell_instead_of_pod_counts(ganger):
     code, out, _ = ganger("why", "-A", "-f", dump(NODE))
     assert (code, out) == (1, "Cannot tell whether a job waits: no Pod was read.\n")
     code, out, _ = ganger("why", "job/train", "-n", "team", "-f", dump(NODE, batch_job()))
@@ -253,7 +253,7 @@ def test_without_pods_nothing_is_said_about_pods(ganger):
     assert "0 created" not in out
 
 
-def test_a_pull_that_ends_leaves_nothing_in_the_record(tmp_path):
+def test_pulled_event_removes_pulling_event_from_recorded_state(tmp_path):
     items = CASES["pull-hangs"]["items"]
     pulling = next(each for each in items if each.get("reason") == "Pulling")
     pulled = pulling | {"reason": "Pulled", "metadata": pulling["metadata"] | {"name": "pulled"}}

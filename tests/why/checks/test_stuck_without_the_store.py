@@ -5,7 +5,7 @@ import pytest
 from ganger.domain.kube.times import SECOND
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why_job
-from support.objects.job_objects import NODE, TEMPLATE, batch_job, made, owned, pod
+from support.objects.job_objects import NODE, TEMPLATE, batch_job, new_job, owned, pod
 from support.questions.asking import case_of, codes
 from support.questions.creating import CREATED, spec_of, thing
 from support.running.observed import refused
@@ -63,8 +63,8 @@ def test_the_deletion_of_a_job_does_not_free_its_stuck_pod():
     ],
     ids=["terminating", "ganger has said so", "long after its grace period"],
 )
-def test_a_stuck_pod_of_a_statefulset_is_not_said_to_be_absent(seconds, is_said, code):
-    db = made("StatefulSet", "db", replicas=1, template=TEMPLATE)
+def test_terminating_statefulset_pod_is_not_reported_as_missing(seconds, is_said, code):
+    db = new_job("StatefulSet", "db", replicas=1, template=TEMPLATE)
     stuck = pod("db-0", db, **KEPT, uid="uid-db-0")
     event = thing(
         "Event",

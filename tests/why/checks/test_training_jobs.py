@@ -1,4 +1,4 @@
-"""What `why` says of clusters that were saved beside real operators, where its commands were then applied."""
+"""`why` on clusters that were saved beside real operators, where its commands were then applied."""
 
 import gzip
 import json
@@ -22,7 +22,7 @@ TOLD = {
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_the_answer_beside_an_operator(capsys, monkeypatch, tmp_path, name):
+def test_saved_training_jobs_give_expected_exit_code_and_text(capsys, monkeypatch, tmp_path, name):
     (file := tmp_path / "dump.json").write_text(json.dumps(CASES[name]["dump"]))
     told = Ganger(capsys, monkeypatch)("why", *CASES[name]["ask"], "-f", str(file))
     code, said, unsaid = TOLD[name]

@@ -15,7 +15,7 @@ def fits_two_nodes(sizes):
     return any(max(gpus, sum(sizes) - gpus) <= 8 for gpus in first_node)
 
 
-def test_why_agrees_with_brute_force(sqlite_store):
+def test_why_calls_gang_infeasible_only_if_brute_force_finds_no_placement(sqlite_store):
     gangs = (each for count in range(3, 7) for each in combinations_with_replacement(range(2, 7), count))
     missed = 0
     for number, sizes in enumerate(each for each in gangs if 15 <= sum(each) <= 16 and len(set(each)) > 1):

@@ -28,7 +28,7 @@ def refused() -> MemoryLog:
     return MemoryLog(*nodes, group("trainer", 4), *gang(5, gpu=3, cpu="2")).decide()
 
 
-def two_in_line() -> MemoryLog:
+def two_ahead() -> MemoryLog:
     return (
         MemoryLog(
             node("n1"),
@@ -95,7 +95,7 @@ SHORT_OF_GPUS = "0/3 nodes are available: 3 Insufficient nvidia.com/gpu."
     ("story", "subject", "verdict", "lane", "summary", "note"),
     [
         pytest.param(
-            two_in_line,
+            two_ahead,
             GROUP,
             VerdictKind.PENDING,
             "active",
@@ -104,7 +104,7 @@ SHORT_OF_GPUS = "0/3 nodes are available: 3 Insufficient nvidia.com/gpu."
             id="a group in line",
         ),
         pytest.param(
-            two_in_line,
+            two_ahead,
             "Pod/default/trainer-0",
             VerdictKind.PENDING,
             "active",
@@ -423,7 +423,7 @@ SHORT_OF_GPUS = "0/3 nodes are available: 3 Insufficient nvidia.com/gpu."
         ),
     ],
 )
-def test_where_an_object_stands(
+def test_why_gives_verdict_lane_summary_and_note_for_each_object_state(
     story: Callable[[], MemoryLog],
     subject: str,
     verdict: VerdictKind,
@@ -435,7 +435,7 @@ def test_where_an_object_stands(
     assert (told.verdict, told.lane, told.summary, told.note) == (verdict, lane, summary, note)
 
 
-def test_a_refusal_in_numbers() -> None:
+def test_refused_gang_shows_quorum_node_reasons_and_resource_amounts() -> None:
     told = refused().wait(2).why(GROUP)
     (shape,) = told.shapes
     assert told.quorum is not None
@@ -462,7 +462,7 @@ def test_a_refusal_in_numbers() -> None:
     assert {"NodeAdded", "NodeUpdated", "PodDeleted"} <= set(told.woken_by)
 
 
-def test_which_attempt_it_was() -> None:
+def test_explanation_gives_number_outcome_and_log_positions_of_attempt() -> None:
     story = refused().wait(2)
     attempt = story.why(GROUP).attempt
     assert attempt is not None
@@ -470,7 +470,7 @@ def test_which_attempt_it_was() -> None:
     assert (attempt.number, attempt.outcome) == (1, "unschedulable")
 
 
-def test_an_attempt_that_found_nothing_new_shows_what_was_found_before() -> None:
+def test_repeated_attempt_shows_findings_of_earlier_attempt() -> None:
     story = refused().wait(2)
     story.append(ev.SchedulerConfigured(retry="byClock")).decide()
     told = story.why(GROUP)
@@ -480,15 +480,15 @@ def test_an_attempt_that_found_nothing_new_shows_what_was_found_before() -> None
     assert told.shapes == refused().why(GROUP).shapes
 
 
-def test_a_member_shows_what_kept_the_others_off() -> None:
+def test_fitting_and_unfitting_members_show_same_failure_details() -> None:
     story = refused()
     fitted, misfit = story.why("Pod/default/trainer-0"), story.why("Pod/default/trainer-3")
     assert fitted.shapes == misfit.shapes != ()
     assert fitted.entity == misfit.entity == GROUP
 
 
-def test_who_is_ahead_and_why() -> None:
-    line = two_in_line().why(GROUP).line
+def test_queue_position_lists_entities_ahead_with_reasons() -> None:
+    line = two_ahead().why(GROUP).line
     assert line is not None
     assert (line.place, line.length) == (3, 3)
     assert line.ahead == (
@@ -518,7 +518,7 @@ def test_who_is_ahead_and_why() -> None:
         pytest.param(refused, GROUP, (), refused().why(GROUP).woken_by, id="nothing"),
     ],
 )
-def test_what_is_missing_and_what_would_wake_it(
+def test_gang_lists_missing_members_and_events_that_trigger_retry(
     story: Callable[[], MemoryLog], subject: str, missing: tuple[str, ...], woken_by: tuple[str, ...]
 ) -> None:
     told = story().why(subject)
@@ -526,13 +526,13 @@ def test_what_is_missing_and_what_would_wake_it(
     assert (told.quorum.missing, told.woken_by) == (missing, woken_by)
 
 
-def test_where_members_are_by_node() -> None:
+def test_bound_members_are_listed_by_node() -> None:
     told = one_left_over().why(GROUP)
     assert told.bound == (OnNode(node="n1", pods=("trainer-0",)), OnNode(node="n2", pods=("trainer-1",)))
     assert told.since == rfc3339_micro(VIRTUAL_START_US)
 
 
-def test_what_a_node_has_and_holds() -> None:
+def test_why_node_lists_pods_and_allocatable_used_and_free_resources() -> None:
     told = running().why("Node/n1")
     assert told.bound == (OnNode(node="n1", pods=("default/trainer-0",)),)
     figures = {each.name: (each.allocatable, each.used, each.free) for each in told.capacity}
@@ -554,7 +554,9 @@ def test_what_a_node_has_and_holds() -> None:
         ),
     ],
 )
-def test_whether_it_is_placed(story: Callable[[], MemoryLog], subject: str, placed: bool) -> None:
+def test_placed_is_true_only_if_no_pod_lacks_a_node(
+    story: Callable[[], MemoryLog], subject: str, placed: bool
+) -> None:
     assert story().why(subject).placed is placed
 
 
@@ -614,7 +616,9 @@ def test_whether_it_is_placed(story: Callable[[], MemoryLog], subject: str, plac
         ),
     ],
 )
-def test_what_is_proved(story: Callable[[], MemoryLog], proof: str, argument: str | None) -> None:
+def test_unschedulable_entity_is_proved_infeasible_or_marked_not_found(
+    story: Callable[[], MemoryLog], proof: str, argument: str | None
+) -> None:
     refusal = story().decide()
     (subject,) = refusal.state.queue.entities
     told = refusal.why(subject)
@@ -622,13 +626,13 @@ def test_what_is_proved(story: Callable[[], MemoryLog], proof: str, argument: st
     assert (told.proof, told.proof_by) == (proof, argument)
 
 
-def test_nothing_is_proved_of_what_was_not_refused() -> None:
-    for story in (running(), too_few(), mixed_priorities(), two_in_line()):
+def test_gang_that_was_not_refused_has_no_infeasibility_proof() -> None:
+    for story in (running(), too_few(), mixed_priorities(), two_ahead()):
         told = story.why(GROUP)
         assert (told.proof, told.proof_by) == (None, None)
 
 
-def test_the_json_has_the_names_of_the_interface() -> None:
+def test_explanation_json_has_documented_field_names() -> None:
     told = msgspec.to_builtins(refused().why(GROUP))
     assert set(told) >= set(
         "object at verdict summary lane attempts nextTry wokenBy quorum attempt shapes placements preemption "
@@ -650,7 +654,7 @@ def test_the_json_has_the_names_of_the_interface() -> None:
     assert set(told["preemption"]) >= {"tried", "outcome", "victims"}
 
 
-def test_levels() -> None:
+def test_level_0_trims_explanation_and_level_4_is_rejected() -> None:
     told = refused().why(GROUP)
     assert explanation_at_level(told, 1) is told
     brief = {"object", "at", "verdict", "summary", "note", "job", "started", "findings"}
@@ -659,7 +663,7 @@ def test_levels() -> None:
         explanation_at_level(told, 4)
 
 
-def test_a_composite_tells_of_the_groups_right_below_it() -> None:
+def test_composite_quorum_counts_only_direct_child_groups() -> None:
     story = MemoryLog(composite("job", 2), composite("part", 1, parentCompositePodGroupName="job"))
     story.add(group("trainer", 1, parentCompositePodGroupName="part"), *gang(1))
     told = story.why("CompositePodGroup/default/job")
@@ -675,7 +679,7 @@ def test_a_composite_tells_of_the_groups_right_below_it() -> None:
     assert (running.created, running.ready, running.scheduled) == (1, 1, 1)
 
 
-def test_asking_changes_nothing() -> None:
+def test_why_does_not_modify_state() -> None:
     story = refused()
     before = encode_state(story.state)
     for subject in (GROUP, "Pod/default/trainer-0", "Node/n1"):

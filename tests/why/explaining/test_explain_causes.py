@@ -1,4 +1,4 @@
-"""What an explanation says decided: by name, in one sentence, whatever Kubernetes' text leaves out."""
+"""The cause of an explanation names what decided in one sentence, even if Kubernetes' message does not."""
 
 from collections.abc import Callable
 from typing import Any
@@ -9,8 +9,8 @@ import pytest
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json
 from ganger.testing.manifests import priority_class
-from support.objects.books import MemoryCluster
 from support.objects.build import VIRTUAL_START_US, MemoryLog, composite, group, node, pod
+from support.objects.memory_clusters import MemoryCluster
 from support.objects.trees import group_with_pods, topology_constraint
 
 GANG = "PodGroup/default/g"
@@ -21,7 +21,7 @@ def members(count: int, *, first: int = 0, **spec: Any) -> list[dict[str, Any]]:
     return [pod(f"g-{index}", group="g", **{"cpu": "1", **spec}) for index in range(first, first + count)]
 
 
-def because(story: MemoryLog, subject: str = GANG) -> str:
+def cause_text(story: MemoryLog, subject: str = GANG) -> str:
     cause = story.why(subject).cause
     assert cause is not None
     return cause.text
@@ -176,19 +176,21 @@ def one_is_leaving() -> MemoryLog:
         ),
     ],
 )
-def test_why_a_group_was_refused(story: Callable[[], MemoryLog], text: str) -> None:
-    assert because(story()) == text
+def test_cause_of_refused_group_names_deciding_resource_or_rule(
+    story: Callable[[], MemoryLog], text: str
+) -> None:
+    assert cause_text(story()) == text
 
 
-def test_why_a_single_pod_was_refused() -> None:
+def test_cause_of_refused_single_pod_names_tainted_nodes() -> None:
     taint = {"key": "gpu", "effect": "NoSchedule"}
     nodes = [node("n1", cpu="2"), node("n2", taints=[taint]), node("n3", taints=[taint])]
-    assert because(MemoryLog(*nodes, pod("solo", cpu="3")).decide(), "Pod/default/solo") == (
+    assert cause_text(MemoryLog(*nodes, pod("solo", cpu="3")).decide(), "Pod/default/solo") == (
         "n[2-3] have the taint gpu:NoSchedule"
     )
 
 
-def test_where_there_are_no_nodes_nobody_says_why() -> None:
+def test_explanation_has_no_cause_in_cluster_without_nodes() -> None:
     assert MemoryLog(pod("solo")).decide().why("Pod/default/solo").cause is None
 
 
@@ -251,11 +253,13 @@ def dying_with_another_priority() -> MemoryLog:
         pytest.param(no_rack, "Pod g-0 runs on n1, which has no label rack", id="no domain"),
     ],
 )
-def test_who_makes_an_attempt_an_error(story: Callable[[], MemoryLog], text: str) -> None:
-    assert because(story()) == text
+def test_cause_of_scheduler_error_names_inconsistent_members(
+    story: Callable[[], MemoryLog], text: str
+) -> None:
+    assert cause_text(story()) == text
 
 
-def test_a_group_that_differs_from_the_root_of_its_tree_is_marked() -> None:
+def test_cause_points_to_group_whose_priority_differs_from_root() -> None:
     story = MemoryLog(
         node("n1"),
         composite("top", 2, priority=7),
@@ -268,7 +272,7 @@ def test_a_group_that_differs_from_the_root_of_its_tree_is_marked() -> None:
     assert cause.text == "PodGroup two has priority 0, the root top has 7"
 
 
-def test_what_was_an_error_and_is_mended_has_no_cause() -> None:
+def test_priority_mismatch_has_no_cause_after_pod_is_replaced() -> None:
     story = MemoryLog(node("n1"), group("g", 1, priority=7), *members(1)).decide()
     story.append(ev.PodDeleted(key="default/g-0", uid="uid-of-g-0", group="default/g"))
     story.add(*members(1, first=1, priority=7))
@@ -300,11 +304,13 @@ def with_ended() -> MemoryLog:
         ),
     ],
 )
-def test_who_does_not_count(story: Callable[[], MemoryLog], note: str) -> None:
+def test_note_names_ended_and_other_scheduler_pods_as_not_counted(
+    story: Callable[[], MemoryLog], note: str
+) -> None:
     assert story().why(GANG).note == note
 
 
-def test_members_of_a_group_that_is_given_up_had_a_place() -> None:
+def test_members_that_fit_in_refused_tree_are_listed_as_fitted() -> None:
     story = MemoryLog(
         node("n1", cpu="2"),
         composite("top", 2),
@@ -316,7 +322,7 @@ def test_members_of_a_group_that_is_given_up_had_a_place() -> None:
     assert story.why("Pod/default/one-0").note.startswith("it fits, but its group was not scheduled")
 
 
-def test_a_member_that_is_being_deleted_is_still_there() -> None:
+def test_terminating_member_counts_as_running_and_is_noted() -> None:
     story = MemoryLog(node("n1", cpu="2"), group("g", 2), *members(2)).decide()
     story.append(
         ev.PodUpdated(
@@ -334,7 +340,7 @@ def test_a_member_that_is_being_deleted_is_still_there() -> None:
     ]
 
 
-def test_of_a_tree_the_group_is_named_that_is_in_two_domains() -> None:
+def test_cause_of_tree_names_group_that_spans_two_racks() -> None:
     racks = [node(name, labels={"rack": rack}) for name, rack in (("n1", "a"), ("n2", "b"))]
     apart = [pod(f"two-{index + 8}", group="two", node=f"n{index + 1}") for index in range(2)]
     story = MemoryLog(
@@ -350,9 +356,9 @@ def test_of_a_tree_the_group_is_named_that_is_in_two_domains() -> None:
     assert cause.text == "all members must run in one rack, but there are Pod two-8 in a, Pod two-9 in b"
 
 
-def test_who_does_not_count_in_the_part_that_holds_a_tree() -> None:
+def test_cause_of_gated_tree_names_uncounted_pod_of_other_scheduler() -> None:
     foreign = pod("v", group="one", schedulerName="volcano")
     story = MemoryLog(node("n1"), composite("top", 1), *group_with_pods("one", 2, [1], parent="top"), foreign)
-    assert because(story, "CompositePodGroup/default/top") == (
+    assert cause_text(story, "CompositePodGroup/default/top") == (
         "lacks 1 Pod; Pod v uses the scheduler volcano and does not count"
     )

@@ -134,7 +134,7 @@ def ended() -> MemoryLog:
         pytest.param(ended, VerdictKind.SCHEDULED, "", "4 finished, none pending", True, id="over"),
     ],
 )
-def test_where_a_composite_stands(
+def test_why_gives_verdict_summary_and_note_for_each_composite_state(
     story: Callable[[], MemoryLog], verdict: VerdictKind, summary: str, note: str, placed: bool
 ) -> None:
     told = story().why(TOP)
@@ -151,7 +151,7 @@ ANYONE = (TOP, "CompositePodGroup/default/mid", "PodGroup/default/second", "Pod/
 
 
 @pytest.mark.parametrize("subject", ANYONE)
-def test_anyone_in_a_tree_shows_the_whole_of_it_and_what_decided(subject: str) -> None:
+def test_why_of_any_tree_member_shows_whole_tree_and_cause(subject: str) -> None:
     told = refused().why(subject)
     assert told.tree is not None
     assert told.cause is not None
@@ -172,7 +172,7 @@ def test_anyone_in_a_tree_shows_the_whole_of_it_and_what_decided(subject: str) -
 @pytest.mark.parametrize(
     "subject", [TOP, "CompositePodGroup/default/mid", "PodGroup/default/second", "Pod/default/second-1"]
 )
-def test_a_tree_with_all_it_needs_shows_who_is_beyond_that(subject: str) -> None:
+def test_tree_at_its_minimum_shows_extra_members_that_do_not_fit(subject: str) -> None:
     story = MemoryLog(
         node("n", cpu="3"),
         composite("top", 2),
@@ -199,7 +199,7 @@ def test_a_tree_with_all_it_needs_shows_who_is_beyond_that(subject: str) -> None
         assert told.note.startswith("it does not fit on any node; ")
 
 
-def test_a_held_tree_shows_the_way_to_what_is_missing() -> None:
+def test_gated_tree_gives_path_to_group_with_missing_or_gated_pod() -> None:
     story = MemoryLog(
         composite("top", 2),
         *group_with_pods("first", 1, [1], parent="top"),
@@ -243,7 +243,9 @@ def test_a_held_tree_shows_the_way_to_what_is_missing() -> None:
         ),
     ],
 )
-def test_what_waits_below_a_tree_that_runs(below: list[Manifest], path: list[str], text: str) -> None:
+def test_running_tree_gives_path_and_cause_of_its_pending_group(
+    below: list[Manifest], path: list[str], text: str
+) -> None:
     story = MemoryLog(
         node("n", cpu="3"),
         composite("top", 1),
@@ -270,7 +272,7 @@ DEEP = [
 
 
 @pytest.mark.parametrize("subject", [TOP, "PodGroup/default/side", "Pod/default/far-0"])
-def test_the_way_to_the_group_that_is_too_deep(subject: str) -> None:
+def test_cause_gives_path_to_group_beyond_depth_limit(subject: str) -> None:
     told = MemoryLog(node("n"), *DEEP).decide().why(subject)
     assert told.cause is not None
     assert [each.rpartition("/")[2] for each in told.cause.path] == [
@@ -292,7 +294,7 @@ def test_the_way_to_the_group_that_is_too_deep(subject: str) -> None:
         pytest.param("CompositePodGroup/default/mid", None, id="its own parent"),
     ],
 )
-def test_the_way_to_a_parent_that_does_not_exist(subject: str, path: list[str] | None) -> None:
+def test_cause_gives_path_from_missing_ancestor_group(subject: str, path: list[str] | None) -> None:
     told = MemoryLog(*DEEP[1:]).why(subject)
     if path is None:
         assert told.cause is None
@@ -324,7 +326,7 @@ def test_a_missing_group_is_named_beside_scheduling_gates(
     )
 
 
-def test_a_group_that_came_after_the_attempt() -> None:
+def test_late_group_is_marked_as_created_after_last_attempt() -> None:
     story = refused().add(*group_with_pods("late", 1, [1], parent="top"))
     told = story.why(TOP)
     assert told.tree is not None
@@ -341,7 +343,7 @@ def in_racks(*objects: Manifest) -> Explanation:
     return MemoryLog(*nodes, *objects).decide().why("PodGroup/default/gang")
 
 
-def test_the_domains_of_a_group() -> None:
+def test_refused_rack_gang_lists_fit_and_free_cpu_per_rack() -> None:
     told = in_racks(*group_with_pods("gang", 4, [2, 2, 2, 2], **rack()))
     assert told.cause is not None
     assert (
@@ -369,7 +371,7 @@ def test_the_domains_of_a_group() -> None:
         ),
     ],
 )
-def test_racks_in_a_zone_are_said_to_be_in_it(constraint: Manifest, text: str) -> None:
+def test_rack_cause_names_zone_if_parent_has_zone_constraint(constraint: Manifest, text: str) -> None:
     told = (
         MemoryLog(
             node("n1", cpu="4", labels={"rack": "a", "zone": "z1"}),
@@ -384,7 +386,7 @@ def test_racks_in_a_zone_are_said_to_be_in_it(constraint: Manifest, text: str) -
     assert (told.cause.text, told.cause.domain) == (text, "a")
 
 
-def test_the_one_domain_that_running_members_leave() -> None:
+def test_cause_notes_that_running_members_pin_gang_to_their_rack() -> None:
     members = [
         pod("gang-0", cpu="3", group="gang", node="a1"),
         pod("gang-1", cpu="4", group="gang"),
@@ -397,7 +399,7 @@ def test_the_one_domain_that_running_members_leave() -> None:
     )
 
 
-def test_a_domain_with_enough_in_pieces_too_small() -> None:
+def test_fragmented_rack_is_reported_as_enough_in_sum_but_not_per_node() -> None:
     told = in_racks(*group_with_pods("gang", 3, [3, 2, 2], **rack()))
     assert told.cause is not None
     assert told.cause.text == (
@@ -427,13 +429,13 @@ def test_a_composite_in_a_rack_names_leaf_resource_and_rack() -> None:
     assert told.tree.reason == "0/2 racks fit: 2 Insufficient cpu (best: b, 4 free, 5 needed)"
 
 
-def test_what_is_asked_about_alone_has_no_tree() -> None:
+def test_scheduled_standalone_group_has_no_tree_cause_or_placements() -> None:
     story = MemoryLog(node("n"), *group_with_pods("gang", 1, [1])).decide()
     told = story.why("PodGroup/default/gang")
     assert (told.tree, told.cause, told.placements) == (None, None, ())
 
 
-def test_what_could_wake_a_refused_tree() -> None:
+def test_refused_tree_lists_retry_events_until_it_is_woken() -> None:
     told = refused().why(TOP)
     assert {"NodeAdded", "PodDeleted", "PodGroupAdded", "CompositePodGroupAdded"} <= set(told.woken_by)
     awake = refused().wait(1).append(event_for_manifest(group("other", 1))).add(node("n9")).why(TOP)

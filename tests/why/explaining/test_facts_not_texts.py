@@ -12,8 +12,8 @@ from ganger.why.explaining.recorded_attempt import RecordedAttempt
 from support.objects.build import MemoryLog, composite, group, node, pod
 
 
-def told() -> dict[str, Any]:
-    """Why a tree of two groups is refused, the second of which is too big."""
+def explain_tree() -> dict[str, Any]:
+    """Explain a refused tree of two groups, the second of which is too big."""
     under = {"parentCompositePodGroupName": "root"}
     story = MemoryLog(
         node("n", cpu="2"), composite("root", 2), group("a", 1, **under), group("b", 1, **under)
@@ -27,18 +27,18 @@ def told() -> dict[str, Any]:
     return msgspec.to_builtins(explain(story.state, "PodGroup", "default/a", now=story.now, attempt=recorded))
 
 
-def test_a_refusal_is_explained_the_same_in_other_words(monkeypatch: pytest.MonkeyPatch) -> None:
-    before = told()
+def test_explanation_does_not_depend_on_scheduler_message_wording(monkeypatch: pytest.MonkeyPatch) -> None:
+    before = explain_tree()
     monkeypatch.setattr(messages, "parent_refused_text", lambda *_, **__: "other words")
     monkeypatch.setattr(messages, "with_preemption_text", lambda *_: "other words")
-    after = told()
+    after = explain_tree()
     assert before["cause"] is not None
     assert after != before
     assert without_messages(after) == without_messages(before)
 
 
 def without_messages(told: Any) -> Any:
-    """What is told, but for the texts that are Kubernetes' own."""
+    """Return the explanation without Kubernetes' own texts."""
     if isinstance(told, dict):
         return {
             key: without_messages(part) for key, part in told.items() if key not in ("message", "summary")

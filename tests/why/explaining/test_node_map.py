@@ -1,4 +1,4 @@
-"""What a gang finds on each node, and that the map agrees with the scheduler."""
+"""The node map of a gang: its finding for each node, and its agreement with the scheduler."""
 
 import re
 from random import Random
@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 
 from ganger.why.explaining.map_of_nodes import build_node_map
 from ganger.why.explaining.map_parts import MappedNode, NodeFit, NodeMap
-from support.objects.books import MemoryCluster
 from support.objects.build import Manifest, MemoryLog, composite, group, node, pod
+from support.objects.memory_clusters import MemoryCluster
 from support.objects.small_clusters import play
 from support.objects.trees import child_composite, group_with_pods, rack
 
@@ -46,7 +46,7 @@ def in_racks(*names: str) -> list[Manifest]:
     apart=st.booleans(),
 )
 @example([(0, "a", False), (1, "a", False), (0, "b", True), (0, "b", False)], 8, 3, False, False)
-def test_the_map_counts_as_the_scheduler_and_why_do(
+def test_node_map_fit_counts_agree_with_scheduler_and_why(
     used: list[tuple[int, str, bool]], gpus: int, count: int, in_one_rack: bool, apart: bool
 ) -> None:
     log = MemoryLog(group("g", count, **(rack() if in_one_rack else {})))
@@ -65,7 +65,7 @@ def test_the_map_counts_as_the_scheduler_and_why_do(
             assert sum(each.finding is NodeFit.FITS for each in counted) == int(said[1])
 
 
-def test_each_node_has_its_finding_the_best_first() -> None:
+def test_node_map_gives_finding_per_node_sorted_best_first() -> None:
     log = MemoryLog(
         *(node(name, gpu=8) for name in ("free", "full", "no-cpu")),
         node("small", gpu=2),
@@ -126,14 +126,16 @@ def test_a_nominated_node_is_reserved_for_its_pod() -> None:
     ("labels", "expected"),
     [({ZONE: "z", "x.io/rack": "r"}, "x.io/rack"), ({ZONE: "z"}, ZONE), ({"track": "t"}, None)],
 )
-def test_a_gang_that_runs_shows_where(labels: dict[str, str], expected: str | None) -> None:
+def test_map_of_running_gang_marks_its_nodes_and_picks_topology_label(
+    labels: dict[str, str], expected: str | None
+) -> None:
     log = MemoryLog(node("a", labels=labels), node("b", gpu=8), group("g", 2), *members(2, gpu=1))
     found = mapped(log.decide())
     assert found.label == expected
     assert [(n.finding, n.running) for n in nodes_of(found).values()] == [("runs", 2), ("unused", 0)]
 
 
-def test_a_ring_of_groups_has_a_map() -> None:
+def test_node_map_handles_cycle_of_parent_groups() -> None:
     ring = child_composite("top", 2, parent="up", **rack()), child_composite("up", 1, parent="top")
     assert mapped(MemoryLog(node("n"), *ring, *group_with_pods("g", 1, [1], parent="top")).decide()).fit == 1
 

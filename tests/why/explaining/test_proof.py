@@ -1,4 +1,4 @@
-"""What is called infeasible has no placement, held against a search through all of them."""
+"""A gang that is called infeasible has no placement, as an exhaustive search confirms."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -33,7 +33,7 @@ def can_place(usage: NodeUsage, shapes: Sequence[PodShape], needed: int) -> bool
 
 
 def specs() -> st.SearchStrategy[dict[str, Any]]:
-    """What `pod` makes a member of."""
+    """Generate the arguments of `pod` for a member."""
     return st.fixed_dictionaries(
         {"cpu": st.sampled_from([500, 1000, 2000]), "gpu": st.sampled_from([None, 1, 2])},
         optional={

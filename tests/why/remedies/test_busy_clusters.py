@@ -25,7 +25,7 @@ from support.commands.cli_world import Ganger
 from support.objects.busy_clusters import BusyCluster
 from support.paths import TESTS
 from support.questions.asking import answer
-from support.questions.helping import starts
+from support.questions.remedies import starts_after
 from support.running.binding_world import BindingWorld
 from support.running.live_cluster import Live
 from support.stores.empty_store import open_new_store
@@ -42,7 +42,7 @@ def harmless(told):
 
 @pytest.mark.parametrize("policy", ["kube-scheduler", "gpu"])
 @pytest.mark.parametrize("number", sample(range(4), every=4))
-def test_where_ganger_schedules_new_nodes_start_the_job_or_one_of_its_rivals(number, policy, tmp_path):
+def test_add_nodes_remedy_starts_job_or_a_rival_when_ganger_schedules(number, policy, tmp_path):
     """The worker schedules all rivals, which the answer has only counted."""
     busy = BusyCluster(number, waiting=(1, 3)[number % 2], kueue=False)
     with closing(open_new_store(tmp_path / "log.db")) as store:
@@ -62,7 +62,7 @@ def test_where_ganger_schedules_new_nodes_start_the_job_or_one_of_its_rivals(num
             for each in findings_with_advice(case, SearchBudget(2000)).remedies
             if each.kind == "addNodes"
         )
-        has_started = starts(live.cluster, live.clock, ref.kind, ref.key, nodes)
+        has_started = starts_after(live.cluster, live.clock, ref.kind, ref.key, nodes)
         assert has_started or set(nodes.rivals) - set(live.cluster.state.queue.entities)
 
 
@@ -78,7 +78,7 @@ def test_the_pods_of_another_scheduler_are_rivals_where_ganger_schedules(tmp_pat
 
 
 @pytest.mark.parametrize("number", sample(range(8), every=3))
-def test_the_default_answer_shows_a_tested_remedy_within_its_lines(number, tmp_path, capsys, monkeypatch):
+def test_default_why_output_shows_tested_remedy_within_line_limit(number, tmp_path, capsys, monkeypatch):
     cluster = BusyCluster(number, waiting=40)
     job, saved = cluster.waiting[-1], cluster.save(tmp_path / "busy.json")
     code, out, _ = Ganger(capsys, monkeypatch)("why", f"job/{job.name}", "-n", job.team, "-f", saved)
@@ -95,7 +95,7 @@ def test_a_later_job_in_a_strict_queue_of_the_cohort_can_take_a_raised_quota():
     assert "Job/speech/j022" in raised.rivals
 
 
-def test_a_search_at_its_limit_has_found_nodes_and_says_what_it_did_not_try():
+def test_cut_off_search_finds_harmless_remedy_and_lists_untried_kinds():
     cluster = BusyCluster(1, waiting=100, kueue=False)
     told = answer(cluster.objects, cluster.waiting[-1].subject, forks=12)
     assert told.would_help_cut_off
@@ -112,7 +112,7 @@ def recorded_day(tmp_path_factory):
         yield Cluster.open(store, "default", clock=VirtualClock(0))
 
 
-def test_each_long_wait_under_a_real_kueue_gets_a_remedy_in_its_middle(recorded_day):
+def test_each_long_wait_under_real_kueue_has_a_remedy_at_its_midpoint(recorded_day):
     jobs = recorded_day.state.read_objects["Job.batch"]
     rows = csv.DictReader((DAY / "reclaim.csv").read_text().splitlines())
     waits = {f"{row['team']}/{row['job']}": float(row["started"]) - float(row["submitted"]) for row in rows}
@@ -125,7 +125,7 @@ def test_each_long_wait_under_a_real_kueue_gets_a_remedy_in_its_middle(recorded_
         assert harmless(told) or told.would_help[0].change.startswith("wait for the jobs ahead"), key
 
 
-def test_quota_and_nodes_are_one_remedy(recorded_day):
+def test_raising_quota_and_adding_nodes_are_combined_in_one_remedy(recorded_day):
     told = why_job(recorded_day, Ref.parse("Job/speech/j136"), position=3677, budget=SearchBudget(None))
     assert told.findings[0].summary == "it waits, and 7 later jobs overtook it; its queue lacks quota"
     strict, wait, more, *_ = told.would_help
@@ -134,7 +134,7 @@ def test_quota_and_nodes_are_one_remedy(recorded_day):
     assert more.change.endswith("nvidia.com/gpu, and add 2 nodes like gpu-0")
 
 
-def test_quota_that_has_just_become_free_is_no_dispute_with_kueue(recorded_day):
+def test_just_freed_quota_overrides_stale_kueue_message_only_briefly(recorded_day):
     """Kueue admitted the job half a second later. A minute later, its old message would be a dispute."""
     job, at = Ref.parse("Job/vision/j067"), recorded_day.event(1308).at
     assert why_job(recorded_day, job, position=1308).findings[0].code == "queue.hasQuota"

@@ -78,13 +78,13 @@ def plane(tmp_path_factory):
 
 
 @pytest.mark.parametrize("name", sample(sorted(each.name for each in REPORTS.glob("*/")), every=9))
-def test_all_reports_with_commands_are_listed(name, report):
+def test_with_commands_lists_exactly_the_reports_with_remedy_commands(name, report):
     assert bool(report(name)[2]) == (name in WITH_COMMANDS)
 
 
 @needs_assets
 @pytest.mark.parametrize("name", sample(WITH_COMMANDS, every=8))
-def test_the_commands_start_the_job(name, report, plane):
+def test_running_commands_of_tested_remedy_gets_job_bound(name, report, plane):
     server, folder = plane
     objects, job, remedies = report(name)
     shell = {
@@ -95,7 +95,7 @@ def test_the_commands_start_the_job(name, report, plane):
     assert remedies
     for commands in remedies:
         with rebuilt(server, objects, job["namespace"]):
-            wait_until(lambda: is_held(server, job), "the job is held")
+            wait_until(lambda: is_blocked(server, job), "the job is held")
             assert not is_bound(server, job)
             for command in commands:
                 subprocess.run(["sh", "-c", command], env=shell, check=True)
@@ -184,7 +184,7 @@ def pods_of(server, job):
     return pods
 
 
-def is_held(server, job):
+def is_blocked(server, job):
     """Whether the control plane has refused a Pod of the job, or has suspended it."""
     pods = pods_of(server, job)
     if job["kind"] != "Job":

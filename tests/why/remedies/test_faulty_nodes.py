@@ -28,7 +28,7 @@ def under_kueue():
     return named_case("topology-rack-too-small"), "Job/n32/train"
 
 
-def asked(make, spec, *more, rack="n32-rack0"):
+def ask_why(make, spec, *more, rack="n32-rack0"):
     """The job needs three nodes in one rack. The node `BAD` gets `spec`, and moves to `rack`."""
     objects, subject = make()
     bad = next(each for each in objects if each["metadata"]["name"] == BAD)
@@ -51,8 +51,8 @@ class TestRack:
             ({"taints": [NOT_READY]}, "is not ready", []),
         ],
     )
-    def test_the_closed_node_is_named_and_reopened(self, make, spec, words, commands):
-        told = asked(make, spec)
+    def test_faulty_or_cordoned_node_is_named_and_first_remedy_reopens_it(self, make, spec, words, commands):
+        told = ask_why(make, spec)
         assert f"in rack n32-rack0, {BAD} {words}" in told.findings[0].text
         first = told.would_help[0]
         assert (BAD in first.change, first.proved, list(first.commands)) == (True, True, commands)
@@ -60,17 +60,17 @@ class TestRack:
         assert not any("which tolerations" in each.text for each in told.findings)
 
     @pytest.mark.parametrize("taints", [[POOL], [POOL, XID], [LEAVING]])
-    def test_a_taint_that_is_no_fault_is_named_and_stays(self, make, taints):
-        told = asked(make, {"taints": taints})
+    def test_non_fault_taint_is_named_but_no_remedy_removes_it(self, make, taints):
+        told = ask_why(make, {"taints": taints})
         assert taints[0]["key"] in told.findings[0].text
         assert "untaint" not in kinds(told)
 
     def test_the_taint_is_named_while_the_rack_is_busy(self, make):
-        told = asked(make, {"taints": [XID]}, pod("other", gpu=8, node=BAD))
+        told = ask_why(make, {"taints": [XID]}, pod("other", gpu=8, node=BAD))
         assert XID["key"] in told.findings[0].text
 
     def test_the_taint_is_no_cause_in_a_rack_that_is_too_small(self, make):
-        assert XID["key"] not in asked(make, {"taints": [XID]}, rack="n32-rack1").findings[0].text
+        assert XID["key"] not in ask_why(make, {"taints": [XID]}, rack="n32-rack1").findings[0].text
 
 
 @pytest.mark.parametrize("policy", ["gpu", "kube-scheduler"])
@@ -99,7 +99,7 @@ def test_the_taint_is_named_for_a_tree_of_groups():
 
 
 @pytest.mark.parametrize(("taint", "expected"), [(XID, ["untaint", "addNodes"]), (LEAVING, ["addNodes"])])
-def test_a_new_node_lacks_the_trouble_of_its_model(taint, expected):
+def test_add_nodes_remedy_does_not_copy_fault_taint_of_model_node(taint, expected):
     told = answer([node("n", gpu=1, taints=[taint]), pod("p", gpu=1)], "Pod/default/p", forks=40)
     assert kinds(told) == expected
     assert told.would_help[-1].change == "add a node like n"
@@ -111,7 +111,7 @@ def test_a_toleration_for_a_bare_pod_ranks_below_a_new_node():
     assert kinds(told)[:2] == ["addNodes", "tolerate"]
 
 
-def test_a_flavor_gets_no_toleration_for_a_fault():
+def test_no_toleration_is_offered_for_fault_taint_of_kueue_flavor():
     objects = named_case("flavor-taint")
     for spec in (each.get("spec") or {} for each in objects):
         spec.update({field: [XID] for field in ("taints", "nodeTaints") if field in spec})
@@ -119,7 +119,7 @@ def test_a_flavor_gets_no_toleration_for_a_fault():
 
 
 @pytest.mark.parametrize("spec", [{"taints": [XID]}, {"unschedulable": True}])
-def test_nodes_of_other_pools_stay_closed_although_their_jobs_wait(spec):
+def test_remedy_reopens_only_the_node_in_the_pool_of_the_job(spec):
     objects = []
     for pool in "abcdefgh":
         closed, waiting = node(pool, gpu=8, labels={"pool": pool}), pod(pool, gpu=8)
@@ -131,7 +131,7 @@ def test_nodes_of_other_pools_stay_closed_although_their_jobs_wait(spec):
 
 
 @pytest.mark.parametrize("other", [POOL | {"effect": "NoExecute"}, POOL | {"key": "spot"}])
-def test_all_taints_of_a_node_are_tolerated_at_once(other):
+def test_one_toleration_remedy_covers_all_taints_of_a_node(other):
     told = answer([node("n", gpu=1, taints=[POOL, other]), pod("p", gpu=1)], "Pod/default/p", forks=40)
     (found,) = (each for each in told.would_help if each.kind == "tolerate")
     assert (found.proved, "".join(found.commands).count('"key"')) == (True, 2)

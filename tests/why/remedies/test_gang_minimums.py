@@ -69,12 +69,12 @@ def offered(owner, marks, *groups, asked=None):
 
 @pytest.mark.parametrize("system", SYSTEMS)
 @pytest.mark.parametrize("owner", [JOB, PYTORCH], ids=lambda each: each["kind"])
-def test_a_group_that_its_user_wrote_does_not_follow_the_job(system, owner):
+def test_remedy_lowers_min_member_on_user_written_pod_group(system, owner):
     group, marks = SYSTEMS[system]
     assert offered(owner, marks, group) == ["lower minMember of PodGroup g"]
 
 
-def test_a_minimum_in_a_label_does_not_follow_the_job():
+def test_remedy_lowers_min_available_label_on_pods_not_the_job():
     labels = {
         "pod-group.scheduling.sigs.k8s.io/name": "g",
         "pod-group.scheduling.sigs.k8s.io/min-available": "3",
@@ -91,7 +91,7 @@ def test_a_minimum_in_a_label_does_not_follow_the_job():
     ],
 )
 @pytest.mark.parametrize("queued", [False, True])
-def test_a_minimum_in_the_template_is_lowered_there(size, others, expected, queued):
+def test_remedy_lowers_min_available_label_in_job_template(size, others, expected, queued):
     labels = gang_labels("g", 3)
     owner = job(SPEC, size, template={"metadata": {"labels": labels}, "spec": SPEC})
     pods = [thing("Pod", f"p-{number}", spec=SPEC) for number in range(size + others)]
@@ -118,7 +118,7 @@ def test_a_minimum_in_the_template_is_lowered_there(size, others, expected, queu
         pytest.param("Volcano", VCJOB, "Pod/team/p-0", ["lower minAvailable of Job train"], id="its Pod"),
     ],
 )
-def test_a_group_that_a_controller_wrote_is_not_edited(system, owner, asked, expected):
+def test_remedy_never_edits_controller_owned_pod_group(system, owner, asked, expected):
     group, marks = SYSTEMS[system]
     made = owned({**group, "metadata": dict(group["metadata"])}, owner)
     assert offered(owner, marks, made, asked=asked) == expected

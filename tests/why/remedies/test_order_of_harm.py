@@ -42,7 +42,7 @@ def assert_harmless_first(remedies):
 
 
 @pytest.mark.parametrize("name", sample(SAVED, every=4))
-def test_in_saved_clusters_what_stops_a_pod_is_last(name):
+def test_remedies_that_stop_pods_rank_last_in_saved_clusters(name):
     with case_of(SAVED[name](), "Job/default/any") as case:
         for job in all_jobs(case.cluster, case.state, None):
             assert_harmless_first(
@@ -52,7 +52,7 @@ def test_in_saved_clusters_what_stops_a_pod_is_last(name):
 
 @settings(max_examples=rounds(8, ci=100), deadline=None)
 @given(st.lists(st.tuples(st.integers(1, 8), st.booleans()), min_size=1, max_size=3), st.integers(1, 8))
-def test_in_random_clusters_what_stops_a_pod_is_last(used, asked):
+def test_remedies_that_stop_pods_rank_last_in_random_clusters(used, asked):
     objects = [pod("train", gpu=asked)]
     for number, (gpus, is_cordoned) in enumerate(used):
         objects.append({**node(f"n{number}", gpu=8), "spec": {"unschedulable": is_cordoned}})
@@ -60,11 +60,11 @@ def test_in_random_clusters_what_stops_a_pod_is_last(used, asked):
     assert_harmless_first(helps(objects, "Pod/default/train"))
 
 
-def test_no_other_scheduler_for_a_part_of_a_gpu():
+def test_no_change_scheduler_remedy_for_fractional_gpu_job():
     assert "changeScheduler" not in [each.kind for each in helps(CASES["kai-binder-reservation"]["items"])]
 
 
-def test_the_pod_is_deleted_and_not_the_group_that_kai_made_for_it():
+def test_delete_remedy_targets_pod_not_its_kai_generated_pod_group():
     (deletion,) = (each for each in helps(CASES["kai-fragmentation"]["items"]) if each.loses)
     assert deletion.change == "delete Pod small-0"
 
@@ -80,7 +80,7 @@ def test_the_pod_is_deleted_and_not_the_group_that_kai_made_for_it():
         ),
     ],
 )
-def test_kai_preempts_within_a_queue(other, offered):
+def test_kai_priority_remedy_needs_preemptible_victim_in_same_queue(other, offered):
     objects = [each for each in deepcopy(CASES["kai-was-reclaimed"]["items"]) if each["kind"] != "Event"]
     for each in objects:
         if each["kind"] == "PodGroup" and each["metadata"]["name"].startswith("pg-other"):
@@ -88,13 +88,13 @@ def test_kai_preempts_within_a_queue(other, offered):
     assert [each.after for each in helps(objects) if each.kind == "raisePriority"] == offered
 
 
-def test_its_preemptor_is_waited_for_and_not_stopped():
+def test_remedy_for_preempted_job_waits_for_preemptor_and_stops_no_job():
     remedies = helps(CASES["kai-was-reclaimed"]["items"])
     assert "wait for the end of Job other" in [each.change for each in remedies]
     assert not any(each.loses for each in remedies)
 
 
-def test_a_listed_cluster_has_the_remedies_of_the_schedulers_store(sqlite_store):
+def test_listed_objects_and_scheduler_store_give_same_remedies(sqlite_store):
     world = BindingWorld(EventLog(sqlite_store, "real"), {"a": 2, "b": 1})
     for name, size in (("old", 2), ("train", 3)):
         world.add_gang(name, size)

@@ -23,7 +23,9 @@ CASES = json.loads(gzip.decompress((TESTS / "saved_clusters" / "remedies" / "cas
         ("resourcequota", "raiseQuota", True, True, "to 16"),
     ],
 )
-def test_a_remedy(name, kind, proved, has_commands, words, tmp_path, capsys, monkeypatch):
+def test_saved_operator_cases_give_expected_remedy_proof_and_commands(
+    name, kind, proved, has_commands, words, tmp_path, capsys, monkeypatch
+):
     dump = tmp_path / "cluster.json"
     dump.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": CASES[name]["items"]}))
     _, out, _ = Ganger(capsys, monkeypatch)("why", *CASES[name]["ask"], "-f", str(dump), "-o", "json")

@@ -48,25 +48,25 @@ def helps(case, budget=None, sees=lambda subject: True):
     return {each.change: each for each in helpful_changes(found.remedies, Audience("team", sees))}
 
 
-def test_all_pods_of_a_job_wait_as_one_gang(tmp_path):
+def test_plan_groups_pending_and_uncreated_pods_of_job_into_one_gang(tmp_path):
     with case_of(tmp_path, node("a"), job(ONE_GPU, 4), pod_of("train", 0, "a"), pod_of("train", 1)) as case:
         before, plan = case.state.position, planned_job(case)
         assert (len(plan.pods), len(plan.roles), plan.trial.state.groups[plan.gang].min_count) == (3, 2, 3)
         assert (case.state.position, len(case.state.pods)) == (before, 2)
 
 
-def test_a_queue_can_add_tolerations(tmp_path):
+def test_planned_pods_fit_tainted_node_with_tolerations_from_queue(tmp_path):
     with case_of(tmp_path, node("a", 2, taints=[TAINT]), job(ONE_GPU)) as case:
         plans = planned_job(case), planned_job(case, {ALL_ROLES: QueueAdditions({}, [TAINT])})
         assert [each.trial.decide(each.entity).binds_all for each in plans] == [False, True]
 
 
-def test_a_huge_job_is_not_planned(tmp_path):
+def test_job_with_more_than_20000_pods_is_not_planned(tmp_path):
     with case_of(tmp_path, node("a"), job(ONE_GPU, 10**9)) as case:
         assert "more than 20,000 Pods" in planned_job(case).reason
 
 
-def test_a_changed_job_loses_its_waiting_pods_and_a_deleted_one_all(tmp_path):
+def test_trial_edit_drops_pending_pods_of_job_and_deletion_drops_all(tmp_path):
     resize = ChangeObject("Job.batch", "team/train", lambda made: made["spec"].update(parallelism=2))
     with case_of(tmp_path, node("a"), job(ONE_GPU, 4), pod_of("train", 0, "a"), pod_of("train", 1)) as case:
         smaller = case.after_edits([resize]).job
@@ -75,14 +75,14 @@ def test_a_changed_job_loses_its_waiting_pods_and_a_deleted_one_all(tmp_path):
         assert case.after_edits([DeleteObject("Job.batch", "team/other")]) is None
 
 
-def test_remedies_name_the_template(tmp_path):
+def test_toleration_remedy_targets_job_template(tmp_path):
     pods = pod_of("train", 0), pod_of("train", 1)
     with case_of(tmp_path, node("a", 2, taints=[TAINT]), job(ONE_GPU), *pods) as case:
         change = "add a toleration for pool=ml:NoSchedule to the template of Job train, and submit it again"
         assert helps(case)[change].proved
 
 
-def test_remedies_name_jobs_and_spare_the_own_one(tmp_path):
+def test_delete_remedy_names_rival_job_and_never_the_job_itself(tmp_path):
     rival = job(ONE_GPU, name="rival"), pod_of("rival", 0, "b"), pod_of("rival", 1, "b")
     own = job(ONE_GPU, 3), pod_of("train", 0, "a"), pod_of("train", 1), pod_of("train", 2)
     with case_of(tmp_path, node("a"), node("b", 2), *rival, *own) as case:
@@ -92,12 +92,12 @@ def test_remedies_name_jobs_and_spare_the_own_one(tmp_path):
     assert found["lower parallelism of Job train from 3 to 1"].proved
 
 
-def test_a_job_does_not_preempt_itself(tmp_path):
+def test_no_remedy_makes_job_preempt_its_own_pods(tmp_path):
     with case_of(tmp_path, node("a"), job(ONE_GPU), pod_of("train", 0, "a"), pod_of("train", 1)) as case:
         assert [each.kind for each in helps(case).values()] == ["lowerMinimum", "addNodes"]
 
 
-def test_a_job_of_another_namespace_is_hidden(tmp_path):
+def test_remedy_hides_name_of_job_in_another_namespace(tmp_path):
     rival = job(ONE_GPU, 1, name="secret", namespace="other"), pod_of("secret", 0, "a", "other")
     with case_of(tmp_path, node("a"), *rival, job(ONE_GPU, 1), pod_of("train", 0)) as case:
         found = helps(case, sees=lambda subject: "/other/" not in subject)
@@ -105,7 +105,7 @@ def test_a_job_of_another_namespace_is_hidden(tmp_path):
     assert "secret" not in repr(found)
 
 
-def test_a_remedy_says_what_remains(tmp_path):
+def test_insufficient_remedy_is_unproved_and_names_remaining_obstacle(tmp_path):
     with case_of(tmp_path, node("a"), quota(1), job(ONE_GPU), pod_of("train", 0, "a")) as case:
         found = {each.kind: each for each in helps(case).values()}
     assert (found["raiseQuota"].proved, found["addNodes"].proved) == (False, False)
@@ -114,14 +114,14 @@ def test_a_remedy_says_what_remains(tmp_path):
     assert found["lowerMinimum"].proved
 
 
-def test_nothing_is_proved_without_a_budget(tmp_path):
+def test_no_remedy_is_proved_with_zero_search_budget(tmp_path):
     with case_of(tmp_path, node("a", 2), quota(1), job(ONE_GPU), pod_of("train", 0, "a")) as case:
         found = with_remedies(case, findings_of(case), SearchBudget(0))
     assert found.not_tried
     assert [each.proved for each in found.remedies].count(False) == len(found.remedies) > 0
 
 
-def tried(folder, objects, *manifests):
+def run_whatif(folder, objects, *manifests):
     with case_of(folder, *objects) as case:
         return whatif(case.cluster, lambda fork: apply_to_fork(fork, json.loads(json.dumps(manifests))))
 
@@ -143,25 +143,29 @@ IN_QUEUE["metadata"]["labels"] = {"kueue.x-k8s.io/queue-name": "main"}
         pytest.param([node("a", 2)], job({**ONE_GPU, "schedulerName": "x"}), None, [], id="scheduler"),
     ],
 )
-def test_whether_a_job_would_start(tmp_path, objects, manifest, starts, stages):
-    (told,) = tried(tmp_path, objects, manifest).submitted
+def test_whatif_reports_whether_job_would_start_and_blocking_stages(
+    tmp_path, objects, manifest, starts, stages
+):
+    (told,) = run_whatif(tmp_path, objects, manifest).submitted
     assert (told.kind, told.namespace, told.name, told.starts) == ("Job", "team", "train", starts)
     assert [each.stage for each in told.findings if each.status == "wouldBlock"] == stages
 
 
 @pytest.mark.parametrize(("gpus", "started", "waiting"), [(3, 2, []), (2, 0, ["Job/team/train"])])
-def test_a_higher_quota_lets_a_job_make_its_pods(tmp_path, gpus, started, waiting):
-    found = tried(tmp_path, [node("a", 3), quota(1), job(ONE_GPU, 3), pod_of("train", 0, "a")], quota(gpus))
+def test_whatif_schedules_missing_pods_if_raised_quota_is_enough(tmp_path, gpus, started, waiting):
+    found = run_whatif(
+        tmp_path, [node("a", 3), quota(1), job(ONE_GPU, 3), pod_of("train", 0, "a")], quota(gpus)
+    )
     assert [each.changed.verdict for each in found.differences] == ["Scheduled"] * started
     assert [each.entity for each in found.still_waiting] == waiting
 
 
-def test_an_invalid_job_is_refused(tmp_path):
+def test_whatif_rejects_job_with_invalid_template(tmp_path):
     with pytest.raises(BadRequest, match=r'Job "train" is invalid: spec\.template'):
-        tried(tmp_path, [node("a")], job({}))
+        run_whatif(tmp_path, [node("a")], job({}))
 
 
-def test_a_node_can_be_added_in_the_zone_of_a_disk(tmp_path):
+def test_add_nodes_remedy_uses_zone_of_bound_persistent_volume(tmp_path):
     zone = "topology.kubernetes.io/zone"
     east, west = node("a"), node("b", 0)
     east["metadata"]["labels"], west["metadata"]["labels"] = {zone: "east"}, {zone: "west"}
@@ -187,7 +191,7 @@ def owned(manifest, owner, **fields):
     return {**manifest, "metadata": {**manifest["metadata"], "ownerReferences": [reference]}, **fields}
 
 
-def test_fewer_replicas_do_not_bind_the_claim_of_a_stateful_set(tmp_path):
+def test_no_remedy_is_proved_for_statefulset_claim_without_storage_class(tmp_path):
     asked = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
     top = workload(
         "StatefulSet", ONE_GPU, 2, volumeClaimTemplates=[{"metadata": {"name": "d"}, "spec": asked}]
@@ -201,7 +205,7 @@ def test_fewer_replicas_do_not_bind_the_claim_of_a_stateful_set(tmp_path):
 
 
 @pytest.mark.parametrize(("nodes", "is_enough"), [("a", False), ("ab", True)])
-def test_a_new_template_must_fit_all_replicas_of_a_rollout(tmp_path, nodes, is_enough):
+def test_lower_request_remedy_is_proved_only_if_all_replicas_fit(tmp_path, nodes, is_enough):
     large = spec_of({GPU: "2"}, {GPU: "2"})
     top = workload("StatefulSet", large, 2)
     old = owned(pod_of("train", 0, "a"), top, spec={**spec_of(), "nodeName": "a"})
@@ -245,7 +249,7 @@ def test_remedies_are_ordered_by_harm():
     assert ranked(ordered[::-1]) == ordered
 
 
-def test_the_default_answer_leaves_out_what_no_colleague_would_say():
+def test_default_answer_hides_futile_and_inferior_remedies():
     def shown(*remedies, **options):
         return [
             each.kind for each in ranked(remedies, "scheduling.resources", **options) if not each.is_detail
@@ -262,7 +266,7 @@ def test_the_default_answer_leaves_out_what_no_colleague_would_say():
     ]
 
 
-def test_a_remedy_says_who_else_loses(tmp_path):
+def test_remedy_reports_pods_and_gpus_that_other_jobs_lose(tmp_path):
     others = pod_of("rival", 0, "a", "other"), pod_of("eval", 0, namespace="other")
     with case_of(tmp_path, node("a"), job(ONE_GPU, 1), pod_of("train", 0), *others) as case:
         deletion = Remedy(kind="delete", phrase=(), edits=(DeleteObject("Pod", "other/rival-0"),))
@@ -283,7 +287,7 @@ def test_no_remedy_stops_a_pod_of_the_job_itself(tmp_path):
         )
 
 
-def test_the_commands_for_nodes_make_all_of_a_change_or_are_left_out(tmp_path):
+def test_node_commands_are_given_only_if_they_cover_the_whole_change(tmp_path):
     def clear(made):
         made["spec"] = {}
         made["metadata"]["labels"] = {"pool": "ml"}

@@ -37,7 +37,7 @@ def bound_images(server):
 
 
 @needs_assets
-def test_the_commands_finish_the_rollout(tmp_path, capsys, monkeypatch):
+def test_remedy_commands_finish_stuck_deployment_rollout(tmp_path, capsys, monkeypatch):
     config = str(tmp_path / "admin.kubeconfig")
     env = {"HOME": str(tmp_path), "KUBECONFIG": config, "PATH": f"{ASSETS}{os.pathsep}{os.environ['PATH']}"}
 

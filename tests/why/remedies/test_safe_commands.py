@@ -50,7 +50,7 @@ def stops_another(holder, requests, **spec):
         pytest.param(None, {"priority": 2_000_000_000}, DEVICE, False, id="critical"),
     ],
 )
-def test_what_the_cluster_needs_stays(owner, fields, requests, may_stop):
+def test_no_remedy_stops_system_pods_or_cpu_only_services(owner, fields, requests, may_stop):
     assert stops_another(pod("holder", requests, owner, nodeName="a", **fields), requests) is may_stop
 
 
@@ -64,12 +64,12 @@ def test_what_the_cluster_needs_stays(owner, fields, requests, may_stop):
     ],
     ids=["affinity", "anti-affinity", "preferred anti-affinity", "spread"],
 )
-def test_a_pod_that_its_own_rules_select_stays(rule):
+def test_no_remedy_stops_pod_selected_by_affinity_or_spread_of_the_job(rule):
     assert not stops_another(pod("head", DEVICE, nodeName="a"), DEVICE, **rule)
 
 
 @pytest.mark.parametrize("level", [1, 2])
-def test_a_command_stands_below_its_remedy_and_only_if_that_may_be_enough(level):
+def test_commands_of_insufficient_remedies_are_not_printed(level):
     told = answer(named_case("quota-and-flavor-nodes-short"), "Job/n34/train", forks=200)
     assert any(each.commands and each.remains for each in told.would_help)
     lines = [each.strip() for each in render_why(told, level=level).plain.splitlines()]

@@ -42,11 +42,11 @@ MAIN, SMALL = container("main", 10), container("log", 1)
         ([MAIN, SMALL], cpus(12), "of the whole Pod from 12 to 8 and of container main from 10 to 7"),
     ],
 )
-def test_the_largest_requests_are_lowered(containers, rest, words, kind):
+def test_lower_request_remedy_targets_largest_container_requests(containers, rest, words, kind):
     (change,) = lowered({"containers": containers, **rest}, kind)
     assert change.startswith(f"lower the request for cpu {words} in ")
 
 
-def test_an_init_container_of_a_template_may_state_only_its_limit():
+def test_lower_request_remedy_handles_init_container_with_only_a_limit():
     (change,) = lowered({"containers": [SMALL], "initContainers": [container("load", 10, "limits")]}, "Job")
     assert "of init container load from 10 to 8" in change

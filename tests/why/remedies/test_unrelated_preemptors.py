@@ -8,7 +8,7 @@ from ganger.testing.manifests import node, pod
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.remedies.job_search import try_preempt_others
 from ganger.why.trial.trial import Trial
-from support.questions.helping import changes_on
+from support.questions.remedies import changes_on
 from support.running.binding_world import BindingWorld
 from support.running.observed import added, observed
 
@@ -48,15 +48,15 @@ def flag_for(sqlite_store):
     return remedy
 
 
-def test_the_flag_stops_only_the_victims_of_the_job(flag_for):
+def test_preempt_others_remedy_lists_only_victims_of_this_job(flag_for):
     assert flag_for(running("near", "b")).evicts == ("default/near",)
 
 
-def test_the_flag_is_not_advised_for_a_job_that_starts_without_it(flag_for):
+def test_preempt_others_remedy_is_omitted_if_job_starts_without_it(flag_for):
     assert flag_for(running("near", "b", priority=50), is_ending=True) is None
 
 
-def test_no_change_is_said_to_stop_the_victims_of_another_job(tmp_path):
+def test_no_remedy_is_blamed_for_victims_of_another_preemptor(tmp_path):
     busy = running("far", "a", "ganger"), running("near", "b", "ganger", priority=50)
     objects = in_pool("a"), in_pool("b"), *busy, waiting("other", "a", 100), waiting("own", "b", 10)
     with observed(tmp_path, added(*objects), listed=True) as cluster:

@@ -18,7 +18,7 @@ NO_GPU = "0/1 nodes are available: 1 Insufficient nvidia.com/gpu."
 FAILED = {"type": "Failed", "status": "True", "reason": "DeadlineExceeded", "message": "too long"}
 
 
-def _life():
+def _job_lifecycle():
     """A Job that meets an obstacle at each stage, fails and is deleted."""
     job = next(each for each in report("suspended") if each["kind"] == "Job")
     owner = {"apiVersion": "batch/v1", "kind": "Job", "name": "tune", "uid": job["metadata"]["uid"]}
@@ -56,7 +56,7 @@ def _life():
 
 @pytest.fixture
 def excerpt(tmp_path):
-    with observed(tmp_path, _life()) as cluster:
+    with observed(tmp_path, _job_lifecycle()) as cluster:
         yield Excerpt(cluster, Ref("Job", "team-ba", "tune"))
 
 
@@ -90,9 +90,11 @@ def test_the_story_of_a_deleted_job_has_every_stage(excerpt):
 
 @pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("unread", ["", "Job"], ids=["job was read", "only its Pods were read"])
-def test_the_route_for_a_deleted_job_has_all_its_pods(tmp_path, unread):
+def test_history_route_of_deleted_job_includes_all_its_pods(tmp_path, unread):
     with (
-        observed(tmp_path, [each for each in _life() if each["object"]["kind"] != unread]) as cluster,
+        observed(
+            tmp_path, [each for each in _job_lifecycle() if each["object"]["kind"] != unread]
+        ) as cluster,
         closing(Clusters(cluster.log.store, "observed", clock=lambda: cluster.clock, work=False)) as clusters,
         TestClient(create_app(clusters), base_url="http://localhost") as client,
     ):
@@ -104,7 +106,7 @@ def test_the_route_for_a_deleted_job_has_all_its_pods(tmp_path, unread):
         assert client.get(url.replace("tune", "other")).status_code == 404
 
 
-def test_a_pod_with_a_similar_name_is_not_in_its_history(excerpt):
+def test_job_history_excludes_unrelated_pod_with_similar_name(excerpt):
     assert excerpt.subjects == ["Job/team-ba/tune", "Pod/team-ba/tune-0", "Pod/team-ba/tune-1"]
     assert [each.summary for each in excerpt.entries()][:2] == [
         "Job tune wants 2 Pods, suspended",

@@ -1,4 +1,4 @@
-"""A Pod and its replacement are told apart, also if they have one name and no pause lies between them."""
+"""A story distinguishes a Pod from its replacement, even with the same name and no pause between them."""
 
 import pytest
 
@@ -6,14 +6,14 @@ from ganger.domain.findings.phrase import Ref
 from ganger.why.story.excerpt import Excerpt
 from ganger.why.story.story import build_story_page
 from support.objects.build import node
-from support.objects.job_objects import TEMPLATE, made, owned
+from support.objects.job_objects import TEMPLATE, new_job, owned
 from support.questions.creating import thing
 from support.running.observed import added, observed
 
 REJECTED = {"phase": "Failed", "reason": "UnexpectedAdmissionError", "message": "Pod was rejected"}
 
 
-def life(owner, name, uid, node_name, status):
+def pod_changes(owner, name, uid, node_name, status):
     pod = owned(thing("Pod", name, spec=TEMPLATE["spec"], status={"phase": "Pending"}), owner)
     pod["metadata"]["uid"] = uid
     bound = pod | {"spec": pod["spec"] | {"nodeName": node_name}}
@@ -28,10 +28,10 @@ def story(tmp_path, owner, changes):
 
 
 @pytest.mark.parametrize("successor", ["db-0", "db-1"], ids=["same name", "other name"])
-def test_the_replacement_is_told_after_the_pod_that_it_replaces(tmp_path, successor):
-    db = made("StatefulSet", "db", replicas=1, template=TEMPLATE)
-    first = life(db, "db-0", "old", "n0", REJECTED)
-    second = life(db, successor, "new", "n1", {"phase": "Running"})
+def test_story_lists_replacement_after_the_pod_it_replaces(tmp_path, successor):
+    db = new_job("StatefulSet", "db", replicas=1, template=TEMPLATE)
+    first = pod_changes(db, "db-0", "old", "n0", REJECTED)
+    second = pod_changes(db, successor, "new", "n1", {"phase": "Running"})
     late = thing(
         "Event",
         "db-0.1",
@@ -51,10 +51,10 @@ def test_the_replacement_is_told_after_the_pod_that_it_replaces(tmp_path, succes
     assert [each.findings[0].code for each in items if each.findings] == ["startup.rejected"]
 
 
-def test_pods_that_are_replaced_in_turn_are_still_told_together(tmp_path):
-    db = made("StatefulSet", "db", replicas=3, template=TEMPLATE)
-    old = [life(db, f"db-{each}", f"old-{each}", "n0", REJECTED) for each in range(3)]
-    new = [life(db, f"db-{each}", f"new-{each}", "n1", {"phase": "Running"}) for each in range(3)]
+def test_story_groups_pods_replaced_one_by_one_into_one_row(tmp_path):
+    db = new_job("StatefulSet", "db", replicas=3, template=TEMPLATE)
+    old = [pod_changes(db, f"db-{each}", f"old-{each}", "n0", REJECTED) for each in range(3)]
+    new = [pod_changes(db, f"db-{each}", f"new-{each}", "n1", {"phase": "Running"}) for each in range(3)]
     started = [one[step] for step in range(2) for one in old]
     replaced = [change for one, other in zip(old, new, strict=True) for change in (*one[2:], *other)]
     texts = [each.text for each in story(tmp_path, db, [*started, *replaced])]

@@ -1,4 +1,4 @@
-"""A preemption that is called off is not told as an eviction."""
+"""A story does not show a preemption that was called off as an eviction."""
 
 from ganger.domain.findings.phrase import Ref
 from ganger.store.log import EventLog
@@ -12,7 +12,7 @@ def preemptions(staged, **how):
     return [each.text for each in items if each.type == "PodEvicted"]
 
 
-def test_a_preemption_that_was_called_off_is_told_apart_from_the_real_one(sqlite_store):
+def test_story_distinguishes_called_off_preemption_from_real_one(sqlite_store):
     staged = StagedFailures(EventLog(sqlite_store, "real"), 2).submit("blue/low", 2).run(10)
     staged.world.server.denied_namespaces.add("red")
     staged.submit("red/urgent", 2, priority=10).run(30)

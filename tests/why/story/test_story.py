@@ -69,7 +69,7 @@ def member(name, **spec):
     return pod(name, cpu="1", group="g", **spec)
 
 
-def test_each_phase_of_a_life_has_one_row(world):
+def test_story_has_one_row_per_phase_of_gang_lifecycle(world):
     world.apply(node("n", cpu="1"), group("g", 3), wait=30)
     for name in "abc":
         world.apply(member(name), wait=60)
@@ -89,7 +89,7 @@ def test_each_phase_of_a_life_has_one_row(world):
     ]
 
 
-def test_a_wait_has_the_jobs_that_came_and_went_in_its_middle(world):
+def test_wait_row_names_jobs_that_overtook_gang_or_used_its_room(world):
     world.apply(node("n", cpu="2"), pod("old", cpu="1"), wait=10)
     world.apply(group("g", 2), member("a"), member("b"), wait=100)
     world.apply(pod("long", cpu="1"), wait=50)
@@ -104,7 +104,7 @@ def test_a_wait_has_the_jobs_that_came_and_went_in_its_middle(world):
 
 
 @pytest.mark.parametrize("seconds", [0, 300])
-def test_a_gang_that_never_had_its_quorum_says_so_after_its_deletion(world, seconds):
+def test_deleted_gang_without_quorum_still_reports_too_few_pods(world, seconds):
     world.apply(node("n"), group("g", 2), member("a"), wait=seconds)
     world.delete(POD, "a")
     world.delete(POD_GROUP, "g", wait=5)
@@ -133,7 +133,7 @@ def test_scheduling_gates_are_a_wait_also_before_the_group_exists(world):
     ]
 
 
-def test_a_composite_has_the_groups_and_pods_below_it(world):
+def test_story_of_composite_includes_its_child_groups_and_pods(world):
     world.apply(node("n"), composite("top", 2), *group_with_pods("x", 2, [1, 1], parent="top"), wait=60)
     world.apply(*group_with_pods("y", 1, [1], parent="top"), *group_with_pods("stranger", 1, [1]), wait=5)
     assert world.texts("CompositePodGroup/default/top") == [
@@ -147,7 +147,7 @@ def test_a_composite_has_the_groups_and_pods_below_it(world):
     assert [each.summary for each in events][-1] == "attempt 1: Scheduled, 3 placed"
 
 
-def test_a_deleted_composite_says_which_quorum_it_lacked(world):
+def test_deleted_composite_still_reports_its_missing_quorum(world):
     world.apply(node("n"), composite("top", 2), *group_with_pods("x", 1, [1], parent="top"), wait=60)
     before = why(world.cluster, COMPOSITE_POD_GROUP, "default/top").findings[0].text
     for kind, name in ((POD, "x-0"), (POD_GROUP, "x"), (COMPOSITE_POD_GROUP, "top")):
@@ -156,7 +156,7 @@ def test_a_deleted_composite_says_which_quorum_it_lacked(world):
     assert why(world.cluster, COMPOSITE_POD_GROUP, "default/top").findings[0].text == before
 
 
-def test_waits_without_an_attempt_are_told_by_cause(world):
+def test_story_splits_waits_without_attempt_by_cause(world):
     world.apply(node("n"), group("g", 2), member("a"), wait=600)
     world.apply(member("b", schedulingGates=[{"name": "example.com/hold"}]), wait=60)
     world.apply(member("b"), wait=5)
@@ -178,7 +178,7 @@ def test_a_pod_is_not_blamed_for_the_gate_of_another_member(world):
     assert world.texts("Pod/default/b")[1].endswith(": it has scheduling gates")
 
 
-def test_a_gang_below_its_minimum_and_a_new_minimum_are_told(world):
+def test_story_reports_time_below_minimum_and_min_count_change(world):
     world.apply(node("n"), group("g", 2), member("a"), member("b"), wait=60)
     world.delete(POD, "b", wait=120)
     world.apply(group("g", 1), wait=60)
@@ -215,7 +215,7 @@ ACTIONS = st.one_of(
 
 
 @given(st.lists(st.tuples(ACTIONS, st.sampled_from([0, 1, 45])), min_size=8, max_size=25))
-def test_each_count_in_a_story_is_that_of_its_events(tmp_path_factory, actions):
+def test_counts_and_durations_in_story_match_logged_events(tmp_path_factory, actions):
     with closing(open_store(str(tmp_path_factory.mktemp("story") / "s.db"), create=True)) as store:
         world = World(store)
         world.apply(HIGH, node("n", cpu="2"), pod("r1", cpu="1"), wait=1)

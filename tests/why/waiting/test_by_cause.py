@@ -14,7 +14,7 @@ from ganger.why.waiting import many_jobs
 from ganger.why.waiting.by_cause import JobsByCause
 from ganger.why.waiting.overview import overview_at
 from support.objects.build import group, node, pod
-from support.objects.job_objects import NODE, TEMPLATE, batch_job, condition, made
+from support.objects.job_objects import NODE, TEMPLATE, batch_job, condition, new_job
 from support.objects.job_objects import pod as pod_of
 from support.questions.asking import REPORTS, named_case, report
 from support.questions.creating import CREATED, thing
@@ -41,7 +41,7 @@ def _codes(by_cause):
 
 
 @pytest.mark.parametrize("name", sample(HISTORIES, every=13))
-def test_after_each_event_the_jobs_are_those_of_why(name, tmp_path, sqlite_store):
+def test_jobs_by_cause_match_why_all_after_each_event(name, tmp_path, sqlite_store):
     live = Live(sqlite_store)
     at_once, later = JobsByCause(live.cluster), JobsByCause(live.cluster)
     with observed(tmp_path, HISTORIES[name]()) as source:
@@ -93,14 +93,14 @@ def _in_waves():
         pytest.param(named_case("larger-than-quota"), "queue.quotaExceeded", "stuck", 12, id="too large"),
     ],
 )
-def test_what_is_known_of_a_job(objects, code, outlook, gpus, tmp_path):
+def test_waiting_job_has_expected_cause_code_outlook_and_gpus(objects, code, outlook, gpus, tmp_path):
     with observed(tmp_path, added(*objects), listed=True) as cluster:
         (job,) = JobsByCause(cluster).refresh_jobs()
     assert (job.code, job.outlook, job.gpus) == (code, outlook, gpus * CARD)
 
 
 @pytest.mark.parametrize("name", ["kueue/not-admitted-quota", "volcano/gang-lacks-gpus"])
-def test_a_gang_without_pods_and_job_says_its_gpus_itself(name, tmp_path):
+def test_gang_without_pods_or_job_takes_gpu_count_from_its_own_object(name, tmp_path):
     changes = [each for each in recorded(name) if each["object"]["kind"] not in ("Job", "Pod")]
     with observed(tmp_path, changes, listed=True) as cluster:
         assert [each.gpus > 0 for each in JobsByCause(cluster).refresh_jobs()] == [True]
@@ -133,7 +133,7 @@ def world(sqlite_store, monkeypatch):
     return World(sqlite_store, monkeypatch)
 
 
-def test_only_what_a_change_concerns_is_checked_again(world):
+def test_only_jobs_affected_by_a_change_are_rechecked(world):
     def waiting(name, namespace):
         return refused(pod(name, gpu=8, namespace=namespace), "0/1 nodes are available")
 
@@ -153,8 +153,8 @@ def test_only_what_a_change_concerns_is_checked_again(world):
     assert {each.code for each in world.jobs.values()} == {"scheduling.fits"}
 
 
-def test_a_job_waits_since_it_was_made_unless_it_has_run(world):
-    web = made("StatefulSet", "web", replicas=2, template=TEMPLATE)
+def test_wait_starts_at_creation_or_when_running_job_loses_a_pod(world):
+    web = new_job("StatefulSet", "web", replicas=2, template=TEMPLATE)
     pods = pod_of("web-0", web), pod_of("web-1", web)
     world.after(NODE, batch_job(suspend=True), web, *pods)
     assert {name: each.since for name, each in world.jobs.items()} == {"team/train": parse_rfc3339(CREATED)}
@@ -170,7 +170,7 @@ def test_a_job_whose_age_cannot_be_read_waits_since_it_was_seen(world):
     assert world.jobs["team/train"].since == world.live.clock.now()
 
 
-def test_a_wait_goes_on_while_pods_are_replaced_but_not_for_a_new_job(world):
+def test_wait_start_survives_pod_replacement_but_resets_for_new_job(world):
     def waiting(name, by, day):
         return pod_of(name, by, "Pending", creationTimestamp=f"2026-01-0{day}T00:00:00Z")
 

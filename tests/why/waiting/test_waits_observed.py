@@ -76,7 +76,9 @@ def _why(folder: Path, *, listed: bool) -> Explanation:
         pytest.param(False, ["Pod/default/brief", "Pod/default/late"], id="a watch has all"),
     ],
 )
-def test_a_gang_of_another_scheduler(tmp_path: Path, listed: bool, overtakers: list[str]) -> None:
+def test_why_lists_overtakers_and_gpu_users_for_observed_gang(
+    tmp_path: Path, listed: bool, overtakers: list[str]
+) -> None:
     told = _why(tmp_path, listed=listed)
     assert sorted(each.object for each in told.overtaken_by) == overtakers
     assert [(each.object, each.amount) for each in told.holders] == [
@@ -86,8 +88,8 @@ def test_a_gang_of_another_scheduler(tmp_path: Path, listed: bool, overtakers: l
     assert {each.created for each in told.overtaken_by} == {"2026-12-17T07:20:00.000000Z"}
 
 
-def test_over_time(tmp_path: Path) -> None:
-    """Its scheduler's refusal is an attempt, and those which had the nodes are known by when they ended."""
+def test_timeline_of_observed_gang_has_usage_attempts_and_gpu_users(tmp_path: Path) -> None:
+    """Its scheduler's refusal counts as an attempt, and the users of the nodes have their end times."""
     with observed(tmp_path, _story()) as cluster:
         found = build_timeline(cluster, about=(POD_GROUP, "default/big"))
 
@@ -110,7 +112,7 @@ def _of_job(name: str, job: str, minute: int, *, on: str | None = None) -> dict[
 
 
 @pytest.mark.parametrize("others", [0, 1])
-def test_pods_of_the_same_job_hold_nothing_and_are_not_to_be_deleted(tmp_path: Path, others: int) -> None:
+def test_pods_of_same_job_are_neither_listed_as_users_nor_deleted(tmp_path: Path, others: int) -> None:
     objects = [
         _made(node("n1", gpu=2 + others), 1),
         *(_of_job(f"train-{each}", "train", 10 + each, on="n1") for each in range(2)),

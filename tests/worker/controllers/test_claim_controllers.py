@@ -16,7 +16,7 @@ from ganger.worker.controllers.manager import ControllerManager
 from ganger.worker.cycle_worker import Worker
 from support.objects.build import group, node, pod
 from support.objects.claim_users import FROM_TEMPLATE, GPU_NODE, TEMPLATE, gpu_user
-from support.objects.devices import claim, holding, request, resource
+from support.objects.devices import allocated, claim, request, resource
 
 SHARING = (
     TEMPLATE,
@@ -32,7 +32,7 @@ def consumers(cluster: MemoryCluster) -> list[list[str] | None]:
     return [each.allocation and [user.name for user in each.reserved_for] for each in claims]
 
 
-def test_a_cluster_without_claims_has_no_work() -> None:
+def test_controllers_have_no_work_in_cluster_without_claims() -> None:
     assert not MemoryCluster(node("n1"), pod("p")).controllers.has_work
 
 
@@ -81,7 +81,7 @@ def test_a_new_pod_with_an_old_name_gets_a_new_claim() -> None:
     assert old not in cluster.state.devices.claims
 
 
-def test_a_deleted_claim_is_made_again_and_a_taken_name_is_left_alone() -> None:
+def test_deleted_claim_is_recreated_and_foreign_namesake_is_untouched() -> None:
     cluster = MemoryCluster(TEMPLATE, gpu_user("p")).settle()
     (key,) = cluster.state.devices.claims
     cluster.delete("ResourceClaim", key)
@@ -90,15 +90,15 @@ def test_a_deleted_claim_is_made_again_and_a_taken_name_is_left_alone() -> None:
     assert consumers(other) == [None, ["p"]]
 
 
-def test_a_consumer_of_an_unknown_kind_stays() -> None:
-    held = holding("c", "d0")
+def test_reserved_for_entry_of_unknown_kind_is_not_removed() -> None:
+    held = allocated("c", "d0")
     held["status"]["reservedFor"] = [
         {"resource": name, "name": name, "uid": name} for name in ("vms", "pods")
     ]
     assert consumers(MemoryCluster(held)) == [["vms"]]
 
 
-def test_a_claim_that_is_refused_stops_no_other_pod(caplog: pytest.LogCaptureFixture) -> None:
+def test_rejected_claim_creation_does_not_block_other_pods(caplog: pytest.LogCaptureFixture) -> None:
     allowed = {"name": "default", "labels": {"resource.kubernetes.io/admin-access": "true"}}
     namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": allowed}
     admin = resource("ResourceClaimTemplate", "admin", spec=claim("", request(adminAccess=True))["spec"])
@@ -111,7 +111,7 @@ def test_a_claim_that_is_refused_stops_no_other_pod(caplog: pytest.LogCaptureFix
     assert "Pod/default/bad" in caplog.text
 
 
-def test_a_restart_loses_nothing_and_repeats_nothing() -> None:
+def test_controller_restarts_produce_identical_event_log() -> None:
     logs = []
     for restarts in (False, True):
         cluster = MemoryCluster(*GPU_NODE, TEMPLATE, *map(gpu_user, "abc"))
@@ -140,14 +140,14 @@ def test_a_fork_runs_its_own_controllers(store: Store) -> None:
     ]
 
 
-def test_a_repeated_change_of_a_claim_brings_no_devices_into_a_fork(store: Store) -> None:
+def test_claim_update_replayed_in_fork_does_not_copy_its_allocation(store: Store) -> None:
     clock = VirtualClock(VIRTUAL_START_US)
     cluster = Cluster.open(store, "s", clock=clock)
     cluster.apply([*GPU_NODE, claim("c"), gpu_user("p", "c")])
     before = Moment(cluster.position, VIRTUAL_START_US)
     Worker(cluster).settle(clock)
     cluster.apply([{**claim("c"), "metadata": {"name": "c", "labels": {"team": "a"}}}])
-    whatif(cluster, lambda fork: fork.apply([holding("first", "d0")]), at=before, save="fork")
+    whatif(cluster, lambda fork: fork.apply([allocated("first", "d0")]), at=before, save="fork")
     shown = Cluster.open(store, "fork", clock=clock).get_object(RESOURCE_CLAIM, "default/c")
     assert shown is not None
     assert shown["metadata"]["labels"] == {"team": "a"}

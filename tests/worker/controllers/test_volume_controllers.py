@@ -5,7 +5,7 @@ import pytest
 from ganger.domain.volumes.facts import NO_PROVISIONER
 from ganger.testing.manifests import pod
 from ganger.worker.controllers.manager import ControllerManager
-from support.objects.books import MemoryCluster
+from support.objects.memory_clusters import MemoryCluster
 from support.objects.volumes import (
     DRIVER,
     claim,
@@ -35,13 +35,13 @@ def bound(cluster: MemoryCluster) -> dict[str, str | None]:
     ("provisioner", "made"),
     [(DRIVER, "pvc-x"), ("rancher.io/local-path", "pvc-x"), ("broken.io", None), (NO_PROVISIONER, None)],
 )
-def test_which_provisioners_answer(provisioner: str, made: str | None) -> None:
+def test_only_known_provisioners_create_volumes(provisioner: str, made: str | None) -> None:
     cluster = MemoryCluster(claim("x", "s")).settle()
     cluster.apply([storage_class("s", provisioner, delayed=False)])
     assert bound(cluster) == {"x": made}
 
 
-def test_claims_get_the_smallest_volumes_before_new_ones() -> None:
+def test_claims_bind_smallest_existing_volume_before_provisioning() -> None:
     volumes = [storage_class("s", delayed=False), volume("large", "s", 30), volume("small", "s", 20)]
     cluster = MemoryCluster(*volumes, *(claim(name, "s") for name in "zyx"))
     assert bound(cluster) == {"z": "small", "y": "large", "x": "pvc-x"}
@@ -84,7 +84,7 @@ def test_applying_the_same_manifests_again_keeps_the_binding() -> None:
     assert {each.change for each in cluster.apply([volume("v"), claim("x")])} == {"unchanged"}
 
 
-def test_an_ephemeral_volume_comes_and_goes_with_its_pod() -> None:
+def test_ephemeral_volume_is_created_and_deleted_with_its_pod() -> None:
     cluster = MemoryCluster(host("a1"), storage_class("s"), pod("p-0", volumes=SCRATCH))
     assert bound(cluster) == {"p-0-tmp-1": "pvc-p-0-tmp-1"}
     cluster.delete("Pod", "default/p-0", grace=0)

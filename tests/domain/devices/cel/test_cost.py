@@ -36,7 +36,7 @@ RECORDED = {
 
 
 @pytest.mark.parametrize(("text", "recorded"), RECORDED.items())
-def test_the_verdict_is_the_same_and_the_cost_is_not_higher(text: str, recorded: int) -> None:
+def test_estimated_cost_is_at_most_kubernetes_and_agrees_on_the_limit(text: str, recorded: int) -> None:
     cost = estimated_cost(parse(text.replace("@", 'device.attributes["a.io"]')))
     assert cost <= recorded
     assert (cost > MAX_COST) is (recorded > MAX_COST)

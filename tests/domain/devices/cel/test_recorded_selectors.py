@@ -24,12 +24,12 @@ def _answer(expression: str, view: DeviceView) -> bool | dict[str, str]:
 
 
 @pytest.mark.parametrize("case", TABLE["cases"], ids=lambda case: case["expression"][-60:])
-def test_answers_and_texts_are_those_of_kubernetes(case: dict[str, Any]) -> None:
+def test_selector_results_and_error_messages_match_kubernetes(case: dict[str, Any]) -> None:
     expected = case.get("matches") or [{"compile": case["compile"]}] * len(VIEWS)
     assert [_answer(case["expression"], view) for view in VIEWS] == expected
 
 
-def test_each_function_answers_as_in_kubernetes() -> None:
+def test_each_cel_function_returns_the_result_recorded_from_kubernetes() -> None:
     """Rows of an expression and its recorded answer for the first device.
 
     They guard against regressions: expressions with a known difference (docs/compatibility.md) are left out.

@@ -58,7 +58,7 @@ BIG = "device.capacity['d'].memory.isGreaterThan(quantity('80Gi'))"
         ),
     ],
 )
-def test_a_mismatch_names_part_and_values(
+def test_mismatch_names_the_failing_subexpression_and_values_it_read(
     expression: str, part: str, error: str | None, reads: list[str]
 ) -> None:
     found = compile_selector(expression).explain_mismatch(GPU)
@@ -82,7 +82,7 @@ def test_a_mismatch_names_part_and_values(
         pytest.param(f"!({OWN}.cuda in ['8.0.0'])", id="a version is not among strings"),
     ],
 )
-def test_selects(expression: str) -> None:
+def test_long_deep_and_edge_case_selectors_match_the_device(expression: str) -> None:
     assert compile_selector(expression).explain_mismatch(GPU) is None
 
 
@@ -103,7 +103,7 @@ def test_selects(expression: str) -> None:
         pytest.param("format.named('uuid').hasValue()", "undeclared", id="named formats"),
     ],
 )
-def test_refused(expression: str, message: str) -> None:
+def test_oversized_or_unsupported_selectors_fail_to_compile(expression: str, message: str) -> None:
     with pytest.raises(SelectorCompileError, match=message):
         compile_selector(expression)
 
@@ -122,7 +122,7 @@ def test_refused(expression: str, message: str) -> None:
         pytest.param("[lists.range(99).all(x, ''.matches('(' + ''))]", id="bad patterns"),
     ],
 )
-def test_the_cost_limit_ends_a_run_whatever_is_cached(value: str) -> None:
+def test_cost_limit_aborts_an_expensive_selector_despite_caching(value: str) -> None:
     for _ in range(2):
         with pytest.raises(SelectorRuntimeError, match="cost limit"):
             compile_selector(f"size({value}) > 0 || true").matches(GPU)
@@ -137,7 +137,7 @@ def test_the_cost_limit_ends_a_run_whatever_is_cached(value: str) -> None:
         ({"capacity": {"a": {"value": "x"}}}, "capacity a: quantities must match"),
     ],
 )
-def test_an_invalid_value_fails_the_selectors_that_name_it(device: dict[str, Any], message: str) -> None:
+def test_invalid_device_value_fails_only_selectors_that_read_it(device: dict[str, Any], message: str) -> None:
     view = device_view("d", device)
     selector = compile_selector("has(device.attributes.d.a) || has(device.capacity.d.a)")
     with pytest.raises(SelectorRuntimeError, match=message):
@@ -167,7 +167,7 @@ def test_an_invalid_value_fails_the_selectors_that_name_it(device: dict[str, Any
         st.sampled_from([{"int": 1}, {"bool": True}, {"string": "a"}]),
     ),
 )
-def test_a_kept_answer_is_that_of_a_run_on_the_whole_device(
+def test_cached_selector_result_equals_evaluation_on_the_whole_device(
     domain: str, test: str, driver: str, attributes: dict[str, Any]
 ) -> None:
     text, view = f"cel.bind(m, {domain}, {test})", device_view(driver, {"attributes": attributes})
@@ -182,7 +182,7 @@ def test_a_kept_answer_is_that_of_a_run_on_the_whole_device(
 @given(
     st.lists(st.sampled_from([OWN, *"( ) [ ] { } . ? : , - ! && == in 1 'a' ' \\ x .all( has( dyn(".split()]))
 )
-def test_any_text_has_an_answer_or_a_compile_error(words: list[str]) -> None:
+def test_any_expression_evaluates_or_raises_a_compile_error(words: list[str]) -> None:
     with suppress(SelectorCompileError):
         compile_selector(" ".join(words)).explain_mismatch(GPU)
 
@@ -197,7 +197,7 @@ PATTERNS = st.recursive(
 
 
 @given(PATTERNS, st.text("ab1 ", max_size=8))
-def test_patterns_find_what_a_backtracking_search_finds(pattern: str, text: str) -> None:
+def test_cel_regex_functions_agree_with_pythons_re(pattern: str, text: str) -> None:
     found = [each[0] for each in re.finditer(pattern, text)]
     assert compile_selector(f"'{text}'.findAll(r'{pattern}') == {found}").matches(GPU)
     assert compile_selector(f"'{text}'.matches(r'{pattern}')").matches(GPU) is bool(found)

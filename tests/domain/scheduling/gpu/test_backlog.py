@@ -125,25 +125,25 @@ class AllContenders:
         return min((at for at in begins if at > self.now), default=None)
 
 
-def a_line_for_each_entity(capacity, of_class):
+def one_bucket_per_entity(capacity, of_class):
     entries = ((capacity._state.queue.entities[name].sort_key(), name) for name in of_class.entity_names())
     return [(entry[0], iter([entry])) for entry in entries]
 
 
 @settings(max_examples=rounds(6, ci=40), phases=[Phase.generate])  # a smaller seed is no simpler
 @given(st.integers(0, 2**32))
-def test_shortcuts_change_no_decision_and_no_timer(seed):
+def test_backlog_optimizations_give_same_events_and_timers_as_full_scan(seed):
     fast = random_backlog(seed)
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(holds, "HoldContenders", AllContenders)
-        patch.setattr(candidates._FitChecker, "candidate_buckets", a_line_for_each_entity)
+        patch.setattr(candidates._FitChecker, "candidate_buckets", one_bucket_per_entity)
         plain = random_backlog(seed)
     assert fast.events == plain.events
     assert fast.seen == plain.seen
 
 
 def calls_while_jobs_end(patch, waiting, gpus, spec, settings):
-    """The questions about single gangs or demands, while two jobs end and `waiting` jobs wait."""
+    """Count the checks of single gangs or demands while two jobs end and `waiting` jobs wait."""
     cluster = Backlog(*nodes(2), node("cpu-only"), holdAfter="1m", **settings)
     cluster.submit(job("long", 4, node="n0", runs=5000), job("other", 8, node="n1", runs=5000)).run(1000)
     cluster.submit(*(job(f"short-{n}", 1, node="n0", runs=100 + n) for n in range(4)))

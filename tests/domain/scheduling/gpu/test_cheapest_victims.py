@@ -29,7 +29,7 @@ def running(name, gpus, places, *, minimum=None, foreign=True, priority=0, **spe
     return [priority_class(f"p{priority}", priority), *made]
 
 
-def apart_from(app):
+def anti_affinity(app):
     terms = [{"labelSelector": {"matchLabels": {"app": app}}, "topologyKey": HOST}]
     return {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}
 
@@ -45,7 +45,7 @@ def victims_of(cluster, preemptor):
 
 
 @pytest.mark.parametrize("foreign", [True, False], ids=["labels", "native"])
-def test_a_gang_that_lacks_one_node_clears_one_node(foreign):
+def test_gang_that_lacks_one_node_preempts_pods_of_only_one_node(foreign):
     cluster = GpuCluster(*nodes(6)).submit(running("wide", 8, [0, 1, 2], foreign=foreign))
     cluster.submit(running("small", 2, [3] * 4, foreign=foreign))
     assert victims_of(cluster, job("vip", 8, 3, foreign=foreign, **HIGH)) == [f"small-{n}" for n in range(4)]
@@ -62,7 +62,7 @@ def test_a_gang_that_lacks_one_node_clears_one_node(foreign):
         pytest.param({}, {}, "second", id="less time run"),
     ],
 )
-def test_the_order_of_preference(pods, first, second, victim):
+def test_victims_are_ranked_by_pdb_then_priority_then_gpus_then_runtime(pods, first, second, victim):
     cluster = GpuCluster(*nodes(1 + pods), budget("kept", labels={"app": "kept"}, minAvailable=1))
     for place, (name, spec) in enumerate({"first": first, "second": second}.items()):
         cluster.submit(running(name, places=[place], **{"gpus": 8, **spec})).run(60)
@@ -70,13 +70,13 @@ def test_the_order_of_preference(pods, first, second, victim):
 
 
 @pytest.mark.parametrize(("allowed", "victim"), [(0, "large"), (1, "small")])
-def test_a_budget_is_violated_only_by_more_evictions_than_it_allows(allowed, victim):
+def test_pdb_protects_victim_only_if_it_allows_no_more_disruptions(allowed, victim):
     cluster = GpuCluster(*nodes(2), budget("kept", labels={"app": "kept"}, minAvailable=1 - allowed))
     cluster.submit(running("small", 4, [0], labels={"app": "kept"}), running("large", 8, [1])).run(60)
     assert victims_of(cluster, job("vip", 8, **HIGH)) == [victim]
 
 
-def test_a_gang_loses_only_the_members_above_its_minimum():
+def test_preemption_takes_only_members_above_minimum_from_elastic_gang():
     cluster = GpuCluster(*nodes(6)).submit(running("pair", 8, [4, 5])).run(60)
     cluster.submit(running("elastic", 8, [0, 1, 2, 3], minimum=3))
     assert victims_of(cluster, job("vip", 8, 3, **HIGH)) == ["elastic-0", "pair-0", "pair-1"]
@@ -92,14 +92,14 @@ def test_nothing_is_evicted_where_terminating_pods_make_room(pods):
     assert cluster.told(ev.PodNominated)
 
 
-def test_a_search_without_attempts_left_spares_around_the_preemptor(monkeypatch):
+def test_exhausted_victim_search_still_evicts_only_needed_pods(monkeypatch):
     monkeypatch.setattr(cheapest_victims, "_MOST_PLACEMENTS", 0)
     hosts = [node(f"n{n}", gpu=8, labels={HOST: f"n{n}"}) for n in range(4)]
     cluster = GpuCluster(*hosts).submit(*(running(f"j{n}", 1, [n], labels={"app": "a"}) for n in range(4)))
-    assert len(victims_of(cluster, job("vip", 5, 2, affinity=apart_from("a"), **HIGH))) == 2
+    assert len(victims_of(cluster, job("vip", 5, 2, affinity=anti_affinity("a"), **HIGH))) == 2
 
 
-def test_a_group_of_a_tree_leaves_alone_the_rack_that_is_cleared_for_another():
+def test_sibling_groups_of_composite_preempt_in_different_racks():
     cluster = GpuCluster(*nodes(4, per_rack=2))
     for place, grace in enumerate([50, 50, 5, 5]):
         cluster.submit(running(f"j{place}", 8, [place], terminationGracePeriodSeconds=grace))
@@ -146,7 +146,7 @@ def jobs(draw):
     st.sampled_from([None, "noisy", "vip"]),
     st.booleans(),
 )
-def test_no_victim_could_be_spared(others, gpus, lacking, avoided, in_one_rack):
+def test_preemption_victims_are_sufficient_and_each_is_necessary(others, gpus, lacking, avoided, in_one_rack):
     members = {
         f"j{number}" + (f"-{index}" if len(each.places) > 1 else ""): (each, place)
         for number, each in enumerate(others)
@@ -168,7 +168,7 @@ def test_no_victim_could_be_spared(others, gpus, lacking, avoided, in_one_rack):
     for number, (size, places, spare, priority, app, foreign) in enumerate(others):
         spec = {"minimum": len(places) - spare, "priority": priority, "labels": {"app": app}}
         cluster.apply(running(f"j{number}", size, places, foreign=foreign, **spec))
-    spec = {"labels": {"app": "vip"}, **({"affinity": apart_from(avoided)} if avoided else {}), **HIGH}
+    spec = {"labels": {"app": "vip"}, **({"affinity": anti_affinity(avoided)} if avoided else {}), **HIGH}
     rack = {"schedulingConstraints": {"topology": [{"key": "rack"}]}} if in_one_rack else {}
     gone = set(victims_of(cluster.run(0), job("vip", gpus, pods, of_group=rack, **spec)))
 

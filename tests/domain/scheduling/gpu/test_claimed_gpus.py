@@ -4,14 +4,14 @@ import pytest
 
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.testing.manifests import GPU, node, pod
-from support.objects.claiming import using
+from support.objects.claiming import claim_refs
 from support.objects.devices import claim, device, gpus, pool, request, resource
 from support.objects.gpu_cluster import HIGH, GpuCluster, job
 
 CLASS = resource("DeviceClass", "gpu")
 
 
-def with_devices(count, prefix="n"):
+def dra_nodes(count, prefix="n"):
     names = [f"{prefix}{number}" for number in range(count)]
     return [each for name in names for each in (node(name, cpu="64"), pool(gpus(8), name))]
 
@@ -22,7 +22,7 @@ def claiming(name, count, pods=1, *, asks=None, **spec):
     manifests = job(name, 0, pods, **{"cpu": 1000, **spec})
     members = [each for each in manifests if each["kind"] == "Pod"]
     for each in members:
-        each["spec"]["resourceClaims"] = using(each["metadata"]["name"])
+        each["spec"]["resourceClaims"] = claim_refs(each["metadata"]["name"])
     return [
         *(claim(each["metadata"]["name"], request(**amount, **asks or {})) for each in members),
         *manifests,
@@ -31,24 +31,24 @@ def claiming(name, count, pods=1, *, asks=None, **spec):
 
 @pytest.mark.parametrize("whole", [8, None])
 @pytest.mark.parametrize(("policy", "starts"), [("gpu", True), ("kube-scheduler", False)])
-def test_small_claims_leave_whole_nodes(policy, starts, whole):
-    cluster = GpuCluster(CLASS, *with_devices(4), policy=policy)
+def test_gpu_policy_packs_small_claims_so_whole_nodes_stay_free(policy, starts, whole):
+    cluster = GpuCluster(CLASS, *dra_nodes(4), policy=policy)
     cluster.submit(*(claiming(f"small-{n}", 1) for n in range(4))).submit(claiming("gang", whole, 3))
     assert cluster.nodes_of("gang") == (["n1", "n2", "n3"] if starts else [])
 
 
-def test_an_extended_resource_is_packed_where_devices_serve_it():
-    cluster = GpuCluster(resource("DeviceClass", "fast", extendedResourceName=GPU), *with_devices(3))
+def test_extended_resource_backed_by_dra_devices_is_bin_packed():
+    cluster = GpuCluster(resource("DeviceClass", "fast", extendedResourceName=GPU), *dra_nodes(3))
     assert cluster.submit(job("g", 2, 5, cpu=4000)).nodes_of("g") == ["n0"] * 4 + ["n1"]
     assert cluster.state.gpus_of(cluster.state.pods["default/g-0"]) == 2
 
 
 @pytest.mark.parametrize(("named", "used"), [([], 2), (["example.com/h100", "h100"], 1)])
-def test_what_gpu_resources_names_is_packed(named, used):
+def test_resources_and_device_classes_in_gpu_resources_are_bin_packed(named, used):
     plugins = [node(f"p{n}", cpu="64") for n in range(2)]
     for each in plugins:
         each["status"]["allocatable"]["example.com/h100"] = "8"
-    cluster = GpuCluster(resource("DeviceClass", "h100"), *with_devices(2), *plugins, gpuResources=named)
+    cluster = GpuCluster(resource("DeviceClass", "h100"), *dra_nodes(2), *plugins, gpuResources=named)
     requesting = job("requests", 0, 2, cpu=1000)
     for each in requesting[1:]:
         resources = each["spec"]["containers"][0]["resources"]
@@ -58,38 +58,38 @@ def test_what_gpu_resources_names_is_packed(named, used):
     assert [len(set(cluster.nodes_of(name))) for name in ("requests", "claims")] == [used, used]
 
 
-def test_a_pod_without_gpus_keeps_off_nodes_with_devices():
-    cluster = GpuCluster(CLASS, *with_devices(1), node("plain", cpu="2"))
+def test_pod_without_gpus_prefers_node_without_dra_devices():
+    cluster = GpuCluster(CLASS, *dra_nodes(1), node("plain", cpu="2"))
     assert cluster.submit(job("a", 0, cpu=1500)).node_of("a") == "plain"
 
 
-def test_the_smaller_claim_goes_first():
-    cluster = GpuCluster(CLASS, *with_devices(1)).submit(claiming("running", 8, runs=60))
+def test_job_that_claims_fewer_gpus_is_scheduled_first():
+    cluster = GpuCluster(CLASS, *dra_nodes(1)).submit(claiming("running", 8, runs=60))
     cluster.submit(claiming("large", 8)).run(5).submit(claiming("small", 2, 2)).run(70)
     assert (cluster.node_of("large"), cluster.nodes_of("small")) == (None, ["n0", "n0"])
 
 
-def test_the_number_of_devices_refuses_no_pod_that_shares_a_claim():
-    sharing = [pod(name, resourceClaims=using("all")) for name in "ab"]
-    cluster = GpuCluster(CLASS, *with_devices(1), claim("all", request(count=8))).submit(sharing)
+def test_pods_sharing_one_claim_for_all_devices_fit_on_same_node():
+    sharing = [pod(name, resourceClaims=claim_refs("all")) for name in "ab"]
+    cluster = GpuCluster(CLASS, *dra_nodes(1), claim("all", request(count=8))).submit(sharing)
     assert (cluster.node_of("a"), cluster.node_of("b")) == ("n0", "n0")
 
 
 def test_a_pod_that_shares_a_claim_can_preempt():
-    cluster = GpuCluster(CLASS, *with_devices(1)).submit(claiming("a", 8, **HIGH), job("low", 0, cpu=60000))
-    cluster.submit([pod("b", cpu=8000, resourceClaims=using("a"), **HIGH)]).run(60)
+    cluster = GpuCluster(CLASS, *dra_nodes(1)).submit(claiming("a", 8, **HIGH), job("low", 0, cpu=60000))
+    cluster.submit([pod("b", cpu=8000, resourceClaims=claim_refs("a"), **HIGH)]).run(60)
     assert (cluster.evicted(), cluster.node_of("b")) == (["low"], "n0")
 
 
 @pytest.mark.parametrize(("counts", "victim"), [((8, 1), "b"), ((1, 8), "a")])
 def test_the_victim_is_the_pod_that_claims_fewer_gpus(counts, victim):
-    cluster = GpuCluster(CLASS, *with_devices(2))
+    cluster = GpuCluster(CLASS, *dra_nodes(2))
     cluster.submit(*(claiming(name, count, cpu=60000) for name, count in zip("ab", counts, strict=True)))
     assert cluster.submit(job("important", 0, cpu=8000, **HIGH)).evicted() == [victim]
 
 
-def test_the_devices_of_a_lost_member_are_kept():
-    cluster = GpuCluster(CLASS, *with_devices(2)).submit(claiming("gang", 8, 2))
+def test_devices_of_failed_gang_member_stay_reserved_until_timeout():
+    cluster = GpuCluster(CLASS, *dra_nodes(2)).submit(claiming("gang", 8, 2))
     cluster.submit(claiming("other", 1)).end("gang-1").run(100)
     assert cluster.node_of("other") is None
     assert cluster.run(30).node_of("other") == "n1"
@@ -98,7 +98,7 @@ def test_the_devices_of_a_lost_member_are_kept():
 @pytest.mark.slow
 @pytest.mark.parametrize(("whole", "hold_after"), [(8, "1m"), (None, "1m"), (8, "never")])
 def test_a_gang_holds_whole_nodes_against_a_stream_of_small_claims(whole, hold_after):
-    cluster = GpuCluster(CLASS, *with_devices(2), holdAfter=hold_after)
+    cluster = GpuCluster(CLASS, *dra_nodes(2), holdAfter=hold_after)
     cluster.submit(claiming("first", 1, runs=100)).submit(claiming("gang", whole, 2))
     for number in range(15):
         cluster.submit(claiming(f"small-{number}", 1, runs=100)).run(60)
@@ -115,13 +115,13 @@ def test_only_nodes_with_the_claimed_model_are_held(model, held):
 
 
 def test_the_namespace_that_claims_fewer_gpus_goes_first():
-    cluster = GpuCluster(CLASS, *with_devices(2), order="fair")
+    cluster = GpuCluster(CLASS, *dra_nodes(2), order="fair")
     cluster.submit(claiming("long", 8), claiming("short", 8, runs=60)).submit(claiming("next", 8)).run(5)
     other = [{**each, "metadata": {**each["metadata"], "namespace": "other"}} for each in claiming("a", 8)]
     assert cluster.submit(other).run(70).state.pods["other/a"].node == "n1"
 
 
-def test_the_counts_follow_objects_that_come_and_go_in_any_order():
+def test_gpu_counts_update_as_slices_classes_and_claims_change():
     a_claim, a_pod = claiming("a", None, nodeName="n0")
     cluster = GpuCluster(node("n0"), a_pod)
 
@@ -146,7 +146,7 @@ def test_the_counts_follow_objects_that_come_and_go_in_any_order():
 
 
 @pytest.mark.parametrize("older", [claiming("older", 9), claiming("older", 8, asks={"model": "other"})])
-def test_a_gang_holds_behind_one_that_differs_only_in_an_impossible_claim(older):
+def test_older_job_with_impossible_claim_does_not_block_node_hold(older):
     slices = pool([device(f"d{n}", "new") for n in range(8)], "n0")
     cluster = GpuCluster(CLASS, node("n0"), slices, holdAfter="1m", holdFactor=0)
     cluster.submit(claiming("running", 1)).submit(older).run(5)

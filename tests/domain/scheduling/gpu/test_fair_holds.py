@@ -1,4 +1,4 @@
-"""Holds under a long backlog: namespaces take turns, and a hold must pay."""
+"""Holds under a long backlog: namespaces take turns, and a hold that does not help is paused."""
 
 import pytest
 
@@ -13,7 +13,7 @@ def is_bound(cluster, key):
     return cluster.state.pods[key].node is not None
 
 
-def test_namespaces_take_turns_at_holding():
+def test_node_holds_rotate_among_namespaces_despite_older_backlog():
     cluster = GpuCluster(*nodes(1), **QUICK)
     cluster.submit(*(job(f"sweep-{n}", 8, runs=100, namespace="busy") for n in range(8))).run(150)
     cluster.submit(job("one", 8, namespace="idle")).run(250)
@@ -21,7 +21,7 @@ def test_namespaces_take_turns_at_holding():
     assert not is_bound(cluster, "busy/sweep-4")
 
 
-def test_the_use_of_another_pool_does_not_count_against_a_namespace():
+def test_fair_order_ignores_gpu_usage_of_namespace_in_other_node_pool():
     cluster = GpuCluster(*nodes(2, prefix="t", pool="t"), *nodes(2, prefix="h", pool="h"), holdAfter="never")
     in_t, in_h = ({"nodeSelector": {"pool": pool}} for pool in "th")
     cluster.submit(*(job(f"long-{n}", 8, namespace="both", **in_t) for n in range(2)))
@@ -38,7 +38,7 @@ def test_a_gang_of_small_pods_reserves_places_beside_jobs_that_do_not_end():
     assert len(cluster.nodes_of("many")) == 14
 
 
-def test_a_job_that_the_gang_may_evict_is_not_in_the_way_of_its_hold():
+def test_preemptible_job_does_not_prevent_gang_from_holding_its_node():
     cluster = GpuCluster(*nodes(2), holdAfter="1m", holdFactor=1)
     cluster.submit(job("low", 1, node="n0")).run(10_000)
     cluster.submit(job("equal", 8, node="n1", activeDeadlineSeconds=100, **HIGH), job("big", 8, 2, **HIGH))
@@ -46,13 +46,13 @@ def test_a_job_that_the_gang_may_evict_is_not_in_the_way_of_its_hold():
 
 
 @pytest.mark.parametrize(("deadline", "held"), [(None, {}), (1000, {"big": ("n0",)})])
-def test_the_deadline_of_a_service_is_an_end(deadline, held):
+def test_node_with_service_pod_is_held_only_if_pod_has_active_deadline(deadline, held):
     limit = {} if deadline is None else {"activeDeadlineSeconds": deadline}
     cluster = GpuCluster(*nodes(1), **QUICK).submit(job("service", 1, restartPolicy="Always", **limit))
     assert cluster.submit(job("big", 8)).run(60).held() == held
 
 
-def test_a_hold_that_higher_priorities_keep_passing_pauses_for_a_time_that_doubles():
+def test_hold_overtaken_by_higher_priorities_pauses_with_growing_backoff():
     cluster = GpuCluster(*nodes(2), **QUICK).submit(job("high-0", 1, runs=30, **HIGH), job("big", 8, 2))
     for number in range(1, 25):
         cluster.run(20).submit(job(f"high-{number}", 1, runs=30, **HIGH))

@@ -24,11 +24,11 @@ def job_in(namespace, name, gpus, pods=1, **spec):
     return job(name, gpus, pods, namespace=namespace, of_group={"namespace": namespace}, **spec)
 
 
-def running(cluster):
+def running_pods(cluster):
     return {pod.name for pod in cluster.state.pods.values() if pod.node and not pod.terminal}
 
 
-def listed(cluster):
+def queue_order(cluster):
     return [row.entity.rpartition("/")[2] for row in list_queue(cluster.state, cluster.now).waiters]
 
 
@@ -36,11 +36,11 @@ def listed(cluster):
 def test_a_team_with_one_job_does_not_wait_for_all_jobs_of_another_team(order, starts):
     cluster = GpuCluster(*nodes(2), **order)
     cluster.submit(*(job_in("a", f"a{n}", 8, runs=60 + n) for n in range(16))).run(5)
-    assert listed(cluster.submit(job_in("b", "b", 8)))[0] == starts
-    assert running(cluster.run(55)) == {"a1", starts}
+    assert queue_order(cluster.submit(job_in("b", "b", 8)))[0] == starts
+    assert running_pods(cluster.run(55)) == {"a1", starts}
 
 
-def test_the_order_is_found_anew_after_each_start_and_why_tells_it():
+def test_fair_order_is_recomputed_after_each_start_and_explained():
     cluster = GpuCluster(*nodes(1))
     for namespace in "ab":
         for number in range(4):
@@ -48,24 +48,29 @@ def test_the_order_is_found_anew_after_each_start_and_why_tells_it():
     cluster.cycle()
     line = queue_position(cluster.state, cluster.state.queue.entities["Pod/a/a1"], cluster.now)
     assert (line.place, line.ahead[0].because) == (5, "its namespace uses 0 GPUs, this namespace uses 2")
-    assert running(cluster.run(0)) == {"a0", "b0", "a1", "b1"}
+    assert running_pods(cluster.run(0)) == {"a0", "b0", "a1", "b1"}
 
 
-def test_priority_comes_first_and_then_the_namespace_with_the_older_next_job():
+def test_queue_orders_by_priority_then_by_age_of_namespace_head_job():
     cluster = GpuCluster(*nodes(1)).submit(job_in("c", "full", 8, **HIGH))
     for namespace, name, gpus in [("a", "old", 8), ("b", "middle", 4), ("a", "young", 1)]:
         cluster.submit(job_in(namespace, name, gpus)).run(1)
-    assert listed(cluster.submit(job_in("c", "urgent", 8, **HIGH))) == ["urgent", "middle", "young", "old"]
+    assert queue_order(cluster.submit(job_in("c", "urgent", 8, **HIGH))) == [
+        "urgent",
+        "middle",
+        "young",
+        "old",
+    ]
 
 
-def test_usage_is_counted_when_the_policy_changes():
+def test_namespace_gpu_usage_includes_pods_bound_before_policy_switch():
     cluster = GpuCluster(*nodes(1), policy="kube-scheduler").submit(job_in("a", "a", 3, runs=9))
     cluster.configure(configuration(ganger={"policy": "gpu"}))
     assert cluster.state.gpu.in_use == copy_state(cluster.state).gpu.in_use == {"a": 3}
     assert cluster.run(9).state.gpu.in_use == {}
 
 
-def in_plain_order(state, now, order):
+def reference_order(state, now, order):
     """The rule as the manual has it: take the next gang of the first namespace, again and again."""
     used, rooms, lines = Counter(), {}, defaultdict(list)
     for pod in state.pods.values():
@@ -84,7 +89,7 @@ def in_plain_order(state, now, order):
     return sorted(found, key=lambda each: (-each.priority, rooms.get(each.name, 2)))
 
 
-def by_trying_every_gang(state, now, entities):
+def reference_decision(state, now, entities):
     due = state.queue.first_due(now)
     for entity in entities:
         lane = state.queue.lane_of(entity, now)
@@ -116,10 +121,10 @@ class CheckedCluster(GpuCluster):
 
     def cycle(self):
         state, now, policy = self.state, self.now, policy_of(self.state)
-        entities = in_plain_order(state, now, state.policy.order)
+        entities = reference_order(state, now, state.policy.order)
         assert sorted(entities, key=policy.queue_order(now)) == entities
         found = next_decision(state, now, lambda entity: decide_for(state, entity, now))
-        assert found == by_trying_every_gang(state, now, entities)
+        assert found == reference_decision(state, now, entities)
         return super().cycle()
 
 
@@ -135,7 +140,7 @@ _JOBS = st.tuples(
 
 @settings(max_examples=rounds(20, ci=100))
 @given(st.lists(_JOBS, min_size=6, max_size=14), st.sampled_from(["fair", "fair", "smallest"]))
-def test_the_next_attempt_is_the_one_that_trying_every_gang_finds(jobs, order):
+def test_next_decision_matches_brute_force_attempt_of_every_gang(jobs, order):
     cluster = CheckedCluster(*nodes(2), order=order, holdAfter="10s", holdFactor=0)
     cluster.submit(job_in("a", "long", 4, runs=400, activeDeadlineSeconds=401)).run(200)
     cluster.submit(job_in("b", "large", 8, 2, runs=20))

@@ -33,12 +33,12 @@ def racks_of(cluster):
 
 
 def spread(racks):
-    """How many levels above the rack they span, and how many they are."""
+    """Return how many topology levels the racks span, and their number."""
     return sum(len({path[:depth] for path in racks}) > 1 for depth in (1, 2, 3)), len(racks)
 
 
 @given(st.dictionaries(st.text("ab", min_size=3, max_size=3), st.integers(1, 4), min_size=1), st.data())
-def test_no_choice_of_racks_is_narrower_or_smaller(racks, data):
+def test_gang_preferring_rack_gets_narrowest_and_fewest_racks_possible(racks, data):
     own = data.draw(st.sets(st.sampled_from(sorted(racks)), max_size=2))
     count = data.draw(st.integers(len(own) + 1, 2 * sum(racks.values())))
     running = [pod(f"old-{path}", gpu=4, group="g", nodeName=f"{path}-0") for path in sorted(own)]
@@ -49,39 +49,39 @@ def test_no_choice_of_racks_is_narrower_or_smaller(racks, data):
     assert (len(cluster.nodes_of("g")), spread(racks_of(cluster))) == (count, min(map(spread, enough)))
 
 
-def test_five_nodes_take_two_racks_of_one_block():
+def test_gang_too_big_for_one_rack_gets_two_racks_of_same_block():
     cluster = cluster_of({"zaa": 2, "zab": 2, "zbc": 3, "zbd": 2, "zce": 4})
     assert racks_of(cluster.submit(job("g", 8, 5, **PREFERS))) == ["zbc", "zbd"]
 
 
 @pytest.mark.parametrize(("pods", "expected"), [(3, ["bcd"]), (5, ["bcd", "bde"]), (7, [])])
-def test_a_wider_level_can_be_required(pods, expected):
+def test_required_zone_combines_with_preferred_rack(pods, expected):
     cluster = cluster_of({"aaa": 2, "aab": 2, "abc": 2, "bcd": 3, "bde": 3}, levels=["rack"])
     annotations = {REQUIRED_TOPOLOGY: "zone", PREFERRED_TOPOLOGY: "rack"}
     assert racks_of(cluster.submit(job("g", 8, pods, annotations=annotations))) == expected
 
 
 @pytest.mark.parametrize("levels", [["rack"], ["unknown", "rack"], [7]])
-def test_a_preference_keeps_no_member_from_a_node(levels):
+def test_rack_preference_does_not_exclude_nodes_without_rack_label(levels):
     cluster = cluster_of({"aaa": 1, "aab": 1}, node("bare", gpu=8), levels=levels)
     assert len(cluster.submit(job("g", 8, 4, minimum=2, **PREFERS)).nodes_of("g")) == 3
 
 
-def test_unequal_pods_get_more_racks_and_a_launcher_may_be_in_none():
+def test_mixed_size_gang_gets_enough_racks_and_launcher_needs_no_rack():
     racks = {"aaa": 1, "aab": 1, "aac": 1, "aad": 2, "aae": 2}
     others = [pod("large", gpu=8, group="g"), pod("launcher", group="g", nodeSelector={"pool": "cpu"})]
     cluster = cluster_of(racks, node("cpu", labels={"pool": "cpu"}))
     assert racks_of(cluster.submit(job("g", 7, 3, minimum=5, **PREFERS) + others)) == ["aad", "aae", "cpu"]
 
 
-def test_pod_affinity_counts_for_the_room_of_a_rack():
+def test_gang_with_rack_pod_affinity_gets_rack_that_fits_all_members():
     term = {"labelSelector": {"matchLabels": {"app": "g"}}, "topologyKey": "rack"}
     together = {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
     gang = job("g", 8, 3, labels={"app": "g"}, affinity=together, **PREFERS)
     assert racks_of(cluster_of({"aaa": 2, "aab": 3}).submit(gang)) == ["aab"]
 
 
-def test_many_racks_need_two_attempts(monkeypatch):
+def test_gang_spanning_many_racks_is_placed_in_only_two_attempts(monkeypatch):
     cluster, tried, run_leaf = (
         cluster_of({f"z{b}{r}": 2 for b in "abcdef" for r in "abcdefgh"}),
         [],
@@ -93,7 +93,7 @@ def test_many_racks_need_two_attempts(monkeypatch):
     assert (len(racks_of(cluster.submit(job("g", 8, 41, **PREFERS)))), len(tried)) == (21, 2)
 
 
-def test_a_gang_with_a_preference_preempts():
+def test_gang_with_preferred_topology_preempts_lower_priority_pods():
     cluster = cluster_of({"aaa": 2, "aab": 2}).submit(*(job(f"low-{n}", 8) for n in range(4)))
     cluster.submit(job("g", 8, 3, **PREFERS, **HIGH)).run(60)
     assert (len(cluster.evicted()), len(cluster.nodes_of("g"))) == (3, 3)

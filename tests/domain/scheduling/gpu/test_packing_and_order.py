@@ -8,7 +8,7 @@ from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 
 
 @pytest.mark.parametrize(("policy", "starts"), [("gpu", True), ("kube-scheduler", False)])
-def test_small_pods_leave_whole_nodes(policy, starts):
+def test_gpu_policy_packs_small_pods_so_whole_nodes_stay_free(policy, starts):
     cluster = GpuCluster(*nodes(8), policy=policy)
     cluster.submit(*(job(f"small-{n}", 1, cpu=4000) for n in range(8))).submit(job("big", 8))
     assert (cluster.node_of("big") is not None) is starts
@@ -21,20 +21,20 @@ def test_a_gang_fills_the_fullest_nodes_first(pods):
     assert cluster.submit(job("g", 1, pods)).nodes_of("g") == sorted(expected[:pods])
 
 
-def test_a_pod_without_gpus_keeps_off_gpu_nodes_if_another_fits():
+def test_pod_without_gpus_avoids_gpu_nodes_if_another_node_fits():
     cluster = GpuCluster(*nodes(1), node("plain", cpu="2"))
     cluster.submit(job("first", 0, cpu=1500), job("second", 0, cpu=1500))
     assert (cluster.node_of("first"), cluster.node_of("second")) == ("plain", "n0")
 
 
-def test_the_least_preference_of_a_pod_comes_before_packing():
+def test_preferred_node_affinity_of_weight_one_overrides_bin_packing():
     prefers = {"weight": 1, "preference": {"matchExpressions": [{"key": "fast", "operator": "Exists"}]}}
     affinity = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [prefers]}}
     cluster = GpuCluster(*nodes(1), *nodes(1, prefix="f", fast="yes")).submit(job("a", 7, node="n0"))
     assert cluster.submit(job("b", 1, affinity=affinity)).node_of("b") == "f0"
 
 
-def test_a_score_that_the_profile_sets_comes_before_packing():
+def test_scoring_strategy_of_profile_overrides_bin_packing():
     cluster = GpuCluster(*nodes(2))
     scoring = {"type": "LeastAllocated", "resources": [{"name": "nvidia.com/gpu"}]}
     profile = {"pluginConfig": [{"name": "NodeResourcesFit", "args": {"scoringStrategy": scoring}}]}
@@ -43,13 +43,13 @@ def test_a_score_that_the_profile_sets_comes_before_packing():
 
 
 @pytest.mark.parametrize(("order", "first"), [("smallest", "small"), ("oldest", "large")])
-def test_the_order_among_refused_gangs(order, first):
+def test_order_setting_starts_smallest_or_oldest_pending_gang_first(order, first):
     cluster = GpuCluster(*nodes(1), order=order).submit(job("running", 8, runs=60))
     cluster.submit(job("large", 8)).run(5).submit(job("small", 4)).run(55)
     assert [name for name in ("large", "small") if cluster.node_of(name)] == [first]
 
 
-def test_room_that_comes_back_goes_to_the_higher_priority_at_once():
+def test_freed_capacity_goes_to_higher_priority_gang_at_once():
     cluster = GpuCluster(*nodes(2)).submit(job("running", 8, 2, **HIGH))
     cluster.submit(job("important", 8, 2, **HIGH), job("small", 1))
     cluster.end("running-0", "Succeeded")
@@ -59,7 +59,7 @@ def test_room_that_comes_back_goes_to_the_higher_priority_at_once():
     assert (cluster.run(0).nodes_of("important"), cluster.node_of("later")) == (["n0", "n1"], None)
 
 
-def test_a_waiting_gang_is_tried_twice_however_much_changes():
+def test_unschedulable_gang_is_retried_only_once_it_can_fit():
     cluster = GpuCluster(*nodes(2), holdAfter="never").submit(job("long", 1, runs=1000))
     cluster.submit(*(job(f"big-{n}", 8, 2, runs=1) for n in range(3)))
     for number in range(20):
@@ -70,7 +70,7 @@ def test_a_waiting_gang_is_tried_twice_however_much_changes():
     assert [cluster.attempts(f"big-{n}") for n in range(3)] == [2, 2, 2]
 
 
-def test_a_gang_that_rules_refuse_starts_when_they_allow_it():
+def test_pod_blocked_by_anti_affinity_starts_when_conflicting_pod_ends():
     apart = {"labelSelector": {"matchLabels": {"app": "a"}}, "topologyKey": "kubernetes.io/hostname"}
     affinity = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [apart]}}
     cluster = GpuCluster(node("n0", gpu=8, labels={"kubernetes.io/hostname": "n0"}))
@@ -79,7 +79,7 @@ def test_a_gang_that_rules_refuse_starts_when_they_allow_it():
     assert (cluster.run(1).node_of("b"), cluster.attempts("b")) == ("n0", 2)
 
 
-def test_a_failed_binding_keeps_its_backoff():
+def test_pod_with_failed_binding_is_retried_only_after_backoff():
     cluster = GpuCluster(*nodes(1))
     cluster.apply(job("a", 1))
     cluster.decide()
@@ -90,7 +90,7 @@ def test_a_failed_binding_keeps_its_backoff():
 
 
 @pytest.mark.parametrize("policies", [("gpu", "kube-scheduler"), ("kube-scheduler", "gpu")])
-def test_a_refused_gang_is_not_forgotten_when_the_policy_changes(policies):
+def test_unschedulable_gang_is_still_retried_after_policy_change(policies):
     cluster = GpuCluster(*nodes(2), policy=policies[0]).submit(job("a", 8, runs=60), job("g", 8, 2))
     cluster.run(20).configure(configuration(ganger={"policy": policies[1]}))
     assert cluster.run(60).nodes_of("g") == ["n0", "n1"]
@@ -102,7 +102,7 @@ def test_the_pods_with_the_most_gpus_are_placed_first(sizes):
     assert GpuCluster(*nodes(2)).submit(gang).nodes_of("g") == ["n0", "n0", "n1", "n1"]
 
 
-def test_workers_that_require_their_launcher_stay_behind_it():
+def test_workers_with_affinity_to_launcher_are_placed_after_it():
     term = {"labelSelector": {"matchLabels": {"role": "launcher"}}, "topologyKey": "rack"}
     near = {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
     members = [pod("a", group="g", labels={"role": "launcher"}), pod("b", group="g", gpu=8, affinity=near)]

@@ -23,7 +23,7 @@ def test_workers_do_not_start_without_their_head(policy, started):
     assert len(cluster.nodes_of("ray")) == started
 
 
-def test_the_refusal_names_the_needed_member_and_the_gang_starts_once_that_fits():
+def test_failed_attempt_cites_required_member_and_gang_starts_once_it_fits():
     cluster = GpuCluster(*nodes(3)).submit(with_head(16, 8, minimum=2))
     assert NEEDED_MEMBER in str(cluster.told(ev.GroupAttempted)[-1])
     assert len(cluster.submit([node("large", cpu="64", gpu=16)]).nodes_of("ray")) == 4
@@ -54,7 +54,7 @@ def test_a_gang_that_must_lose_its_head_is_evicted_whole():
 
 
 @pytest.mark.parametrize(("policy", "nodes_of_gang"), [("gpu", ["n2", "n3"]), ("kube-scheduler", [])])
-def test_required_affinity_among_the_members_is_a_required_topology(policy, nodes_of_gang):
+def test_gpu_policy_treats_affinity_among_members_as_required_topology(policy, nodes_of_gang):
     term = {"labelSelector": {"matchLabels": {"app": "train"}}, "topologyKey": "rack"}
     affinity = {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
     cluster = GpuCluster(*nodes(4, per_rack=2), policy=policy).submit(job("other", 8, node="n1"))

@@ -1,4 +1,4 @@
-"""Rules 6 and 7 of the policy gpu: who is evicted."""
+"""Rules 6 and 7 of the policy gpu: when a gang is evicted as a whole."""
 
 import pytest
 
@@ -17,7 +17,9 @@ from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
         ("kube-scheduler", True, 4, 1, 1),
     ],
 )
-def test_below_its_minimum_a_gang_goes_whole(policy, foreign, minimum, asked, victims):
+def test_label_based_gang_preempted_below_its_minimum_is_evicted_whole(
+    policy, foreign, minimum, asked, victims
+):
     cluster = GpuCluster(*nodes(4), policy=policy).submit(job("g", 8, 4, minimum=minimum, foreign=foreign))
     cluster.submit(job("vip", 8, asked, **HIGH)).run(60)
     assert len(cluster.evicted()) == victims
@@ -25,19 +27,19 @@ def test_below_its_minimum_a_gang_goes_whole(policy, foreign, minimum, asked, vi
     assert cluster.held() == {}, "the room of a victim is not kept"
 
 
-def test_a_lone_pod_goes_before_a_whole_gang():
+def test_preemption_evicts_single_pod_rather_than_whole_gang():
     cluster = GpuCluster(*nodes(3)).submit(job("lone", 8)).run(5).submit(job("g", 8, 2, foreign=True))
     assert cluster.submit(job("vip", 8, **HIGH)).evicted() == ["lone"]
 
 
-def short(phase="Failed", gang=None, **settings):
+def short_gang(phase="Failed", gang=None, **settings):
     settings = {"releaseShortGangAfter": "1m", "holdForLostMember": "10s", **settings}
     return GpuCluster(*nodes(3), **settings).submit(job("g", 8, 3, **(gang or {}))).end("g-2", phase)
 
 
 @pytest.mark.parametrize("policy", ["PreemptLowerPriority", "Never"])
-def test_a_short_gang_is_released_for_one_that_can_use_its_room(policy):
-    cluster = short()
+def test_gang_below_minimum_is_evicted_after_timeout_for_pending_pod(policy):
+    cluster = short_gang()
     cluster.add(pod("x", gpu=8, nodeName="n2"), pod("other", gpu=8, preemptionPolicy=policy))
     assert cluster.run(59).evicted() == []
     assert cluster.run(1).evicted() == ["g-0", "g-1"]
@@ -48,19 +50,19 @@ def test_a_short_gang_is_released_for_one_that_can_use_its_room(policy):
 @pytest.mark.parametrize(
     ("cluster", "pods"),
     [
-        (lambda: short(releaseShortGangAfter="never"), 2),
-        (lambda: short("Succeeded"), 2),
-        (lambda: short(gang=HIGH), 2),
-        (short, 4),
-        (short, 1),
+        (lambda: short_gang(releaseShortGangAfter="never"), 2),
+        (lambda: short_gang("Succeeded"), 2),
+        (lambda: short_gang(gang=HIGH), 2),
+        (short_gang, 4),
+        (short_gang, 1),
     ],
     ids=["off", "succeeded", "higher-priority", "would-not-fit", "fits-beside"],
 )
-def test_it_stays(cluster, pods):
+def test_gang_below_minimum_is_not_evicted_if_disabled_or_unjustified(cluster, pods):
     assert cluster().submit(job("other", 8, pods)).run(600).evicted() == []
 
 
-def test_of_gangs_that_block_each_other_the_youngest_goes():
+def test_youngest_of_deadlocked_partial_gangs_is_evicted():
     cluster = GpuCluster(*nodes(4), releaseShortGangAfter="1m", holdForLostMember="never")
     cluster.submit(job("old", 8, 2)).run(1).submit(job("young", 8, 2)).end("young-1").end("old-1")
     cluster.submit(job("a", 8, restartPolicy="Always"), job("b", 8, restartPolicy="Always"))

@@ -4,7 +4,7 @@ import pytest
 
 from ganger.domain.workloads.creation.added_tolerations import describe_added_tolerations
 from ganger.domain.workloads.creation.template_defaults import template_as_created
-from support.objects.job_objects import batch_job, made, pod, subject
+from support.objects.job_objects import batch_job, new_job, pod, subject
 from support.questions.asking import answer, case_of
 from support.questions.creating import spec_of, thing
 
@@ -29,7 +29,7 @@ def with_metadata(manifest, **metadata):
 
 SHOWS = running("older-x", TOLERATES)
 OF_CLASS = {"runtimeClassName": "gpu"}
-EDITED = with_metadata(made("StatefulSet", "older", template={"spec": ASKS}), generation=2)
+EDITED = with_metadata(new_job("StatefulSet", "older", template={"spec": ASKS}), generation=2)
 
 
 def assumed(objects, spec=ASKS):
@@ -38,13 +38,13 @@ def assumed(objects, spec=ASKS):
         return created.get("tolerations", []), describe_added_tolerations(case.state, spec)
 
 
-def test_a_pod_with_a_toleration_that_its_template_lacks_shows_the_plugin():
+def test_gpu_toleration_is_assumed_if_a_pod_has_one_its_template_lacks():
     tolerations, (sentence,) = assumed([TAINTED, OLDER, SHOWS])
     assert tolerations == [ADDED]
     assert (GPU in sentence, "older" in sentence) == (True, False)
 
 
-def test_an_older_pod_without_the_toleration_does_not_count():
+def test_gpu_toleration_is_still_assumed_if_only_an_older_pod_lacks_it():
     newer = with_metadata(SHOWS, creationTimestamp=LATER)
     assert assumed([TAINTED, OLDER, running("early", ASKS), newer])[0] == [ADDED]
 

@@ -11,7 +11,7 @@ from support.objects.job_objects import (
     TEMPLATE,
     batch_job,
     condition,
-    made,
+    new_job,
     owned,
     pod,
     replicated,
@@ -44,40 +44,44 @@ AFTER_DATA = [{"name": "data", "status": "Complete"}]
     [
         (batch_job(), 1, {"main": 1}),
         (batch_job(parallelism=4, completions=3), 3, {"main": 3}),
-        (made("CronJob", jobTemplate={"spec": {"parallelism": 2, "template": TEMPLATE}}), 2, {"main": 2}),
-        (made("Deployment", **replicas(3)), 3, {"main": 3}),
-        (made("StatefulSet", **replicas(3)), 3, {"main": 3}),
-        (made("JobSet", replicatedJobs=[replicated("a", 2), replicated("b", 1)]), 6, {"a": 4, "b": 2}),
+        (new_job("CronJob", jobTemplate={"spec": {"parallelism": 2, "template": TEMPLATE}}), 2, {"main": 2}),
+        (new_job("Deployment", **replicas(3)), 3, {"main": 3}),
+        (new_job("StatefulSet", **replicas(3)), 3, {"main": 3}),
+        (new_job("JobSet", replicatedJobs=[replicated("a", 2), replicated("b", 1)]), 6, {"a": 4, "b": 2}),
         (
-            made("JobSet", replicatedJobs=[replicated("data", 1), replicated("b", 3, dependsOn=AFTER_DATA)]),
+            new_job(
+                "JobSet", replicatedJobs=[replicated("data", 1), replicated("b", 3, dependsOn=AFTER_DATA)]
+            ),
             2,
             {"data": 2},
         ),
         (
-            made("LeaderWorkerSet", replicas=2, leaderWorkerTemplate={"size": 3, "workerTemplate": TEMPLATE}),
+            new_job(
+                "LeaderWorkerSet", replicas=2, leaderWorkerTemplate={"size": 3, "workerTemplate": TEMPLATE}
+            ),
             6,
             {"leader": 2, "worker": 4},
         ),
         (
-            made("PyTorchJob", pytorchReplicaSpecs=TORCH, elasticPolicy={"minReplicas": 2}),
+            new_job("PyTorchJob", pytorchReplicaSpecs=TORCH, elasticPolicy={"minReplicas": 2}),
             3,
             {"master": 1, "worker": 4},
         ),
         (
-            made("MPIJob", mpiReplicaSpecs={"Launcher": {"template": TEMPLATE}, "Worker": replicas(2)}),
+            new_job("MPIJob", mpiReplicaSpecs={"Launcher": {"template": TEMPLATE}, "Worker": replicas(2)}),
             3,
             {"launcher": 1, "worker": 2},
         ),
-        (made("TrainJob", trainer={"numNodes": 2}), 2, {"node": 2}),
-        (made("RayCluster", **RAY), 5, {"head": 1, "gpu": 4}),
-        (made("RayJob", rayClusterSpec=RAY), 6, {"head": 1, "gpu": 4, "submitter": 1}),
-        (made("RayJob", rayClusterSpec=RAY, submissionMode="HTTPMode"), 5, {"head": 1, "gpu": 4}),
-        (made("SparkApplication", executor={"instances": 3}), 4, {"driver": 1, "executor": 3}),
-        (made("Job-volcano", minAvailable=2, tasks=[replicas(3, name="w")]), 2, {"w": 3}),
+        (new_job("TrainJob", trainer={"numNodes": 2}), 2, {"node": 2}),
+        (new_job("RayCluster", **RAY), 5, {"head": 1, "gpu": 4}),
+        (new_job("RayJob", rayClusterSpec=RAY), 6, {"head": 1, "gpu": 4, "submitter": 1}),
+        (new_job("RayJob", rayClusterSpec=RAY, submissionMode="HTTPMode"), 5, {"head": 1, "gpu": 4}),
+        (new_job("SparkApplication", executor={"instances": 3}), 4, {"driver": 1, "executor": 3}),
+        (new_job("Job-volcano", minAvailable=2, tasks=[replicas(3, name="w")]), 2, {"w": 3}),
     ],
     ids=lambda value: value.get("kind", "") if isinstance(value, dict) else "",
 )
-def test_a_job_without_pods_has_its_roles_from_its_object(top, needed, missing):
+def test_job_without_pods_derives_roles_and_pod_counts_from_its_spec(top, needed, missing):
     assert counts(top) == (sum(missing.values()), needed, missing)
 
 
@@ -104,49 +108,49 @@ def test_terminating_pods_and_those_of_an_earlier_job_do_not_count():
     assert counts(job, pod("a", job, deletionTimestamp=CREATED), pod("b", earlier)) == (2, 2, {"main": 2})
 
 
-def test_a_rollout_wants_its_surge():
-    web = made("Deployment", **replicas(2))
+def test_deployment_rollout_counts_surge_pods_as_wanted():
+    web = new_job("Deployment", **replicas(2))
     old, new = (
-        made("ReplicaSet", "train-a", by=web, **replicas(2)),
-        made("ReplicaSet", "train-b", by=web, **replicas(1)),
+        new_job("ReplicaSet", "train-a", by=web, **replicas(2)),
+        new_job("ReplicaSet", "train-b", by=web, **replicas(1)),
     )
     assert counts(web, old, new, pod("a", old), pod("b", old)) == (3, 3, {"main": 1})
 
 
-def test_a_job_set_counts_jobs_that_are_done_unread_and_not_made():
-    top = made("JobSet", replicatedJobs=[replicated("w", 3)])
+def test_jobset_pod_counts_handle_completed_unread_and_uncreated_jobs():
+    top = new_job("JobSet", replicatedJobs=[replicated("w", 3)])
     done, unread = batch_job("train-w-0", by=top, status=condition("Complete")), batch_job("train-w-1")
     labels = {"jobset.sigs.k8s.io/jobset-name": "train"}
     assert counts(top, done, pod("a", unread, labels=labels)) == (4, 4, {"w": 3})
 
 
-def test_a_cron_job_is_judged_by_its_current_job():
-    top = made("CronJob", jobTemplate={"spec": {"template": TEMPLATE}})
+def test_cronjob_view_includes_only_its_current_job():
+    top = new_job("CronJob", jobTemplate={"spec": {"template": TEMPLATE}})
     old, new = batch_job("train-1", by=top, status=condition("Failed")), batch_job("train-2", by=top)
     with case_of([NODE, top, old, new, pod("a", old, "Failed")], subject(top)) as case:
         assert ([part.ref.name for part in case.job.parts], case.job.pods) == (["train", "train-2"], ())
         assert [role.path for role in case.job.missing] == [("spec", "jobTemplate", "spec", "template")]
 
 
-def test_workers_belong_to_the_set_through_their_leader():
-    top = made("LeaderWorkerSet", replicas=2, leaderWorkerTemplate={"size": 2, "workerTemplate": TEMPLATE})
-    leaders = made("StatefulSet", by=top, **replicas(2))
+def test_leaderworkerset_counts_workers_owned_through_their_leader_pod():
+    top = new_job("LeaderWorkerSet", replicas=2, leaderWorkerTemplate={"size": 2, "workerTemplate": TEMPLATE})
+    leaders = new_job("StatefulSet", by=top, **replicas(2))
     leader = pod("train-0", leaders)
-    workers = made("StatefulSet", "train-0", by=leader, **replicas(1))
+    workers = new_job("StatefulSet", "train-0", by=leader, **replicas(1))
     others = leaders, leader, workers, pod("train-0-1", workers)
     assert counts(top, *others) == (4, 4, {"leader": 1, "worker": 1})
 
 
-def test_a_ray_job_wants_what_its_autoscaler_has_added():
-    top = made("RayJob", rayClusterSpec=RAY)
-    cluster = made(
+def test_rayjob_takes_worker_count_from_its_autoscaled_raycluster():
+    top = new_job("RayJob", rayClusterSpec=RAY)
+    cluster = new_job(
         "RayCluster", "train-abcde", by=top, **RAY | {"workerGroupSpecs": [replicas(7, groupName="gpu")]}
     )
     assert counts(top, cluster, pod("train-abcde-head-x", cluster)) == (9, 9, {"gpu": 7, "submitter": 1})
 
 
 def test_spark_adds_overhead_to_the_memory():
-    top = made(
+    top = new_job(
         "SparkApplication", type="Python", driver={"memory": "512m"}, executor={"memory": "10g", "cores": 2}
     )
     with case_of([top], subject(top)) as case:
@@ -157,7 +161,7 @@ def test_spark_adds_overhead_to_the_memory():
 
 
 @pytest.mark.parametrize(("minimum", "needed"), [(2, 2), (1, 4)])
-def test_a_gang_needs_its_minimum_and_is_viewed_with_its_job(minimum, needed):
+def test_job_and_its_pod_group_share_one_view_with_the_gang_minimum(minimum, needed):
     job = batch_job(parallelism=4)
     gang = owned(
         thing("PodGroup", "gang", api="scheduling.volcano.sh/v1beta1", spec={"minMember": minimum}), job

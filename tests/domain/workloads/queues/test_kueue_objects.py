@@ -1,4 +1,4 @@
-"""What the log keeps of Kueue's objects is enough for its model, and no more."""
+"""Kueue's objects are trimmed to the fields that the quota model needs."""
 
 import gzip
 import json
@@ -28,7 +28,7 @@ def read(objects, part):
         return next(one for key, one in kueue_reading(case.state).objects.workloads.items() if part in key)
 
 
-def test_the_figures_of_a_queue_change_nothing_in_the_log():
+def test_cluster_queue_status_counters_are_trimmed_from_the_log():
     queue = named(recorded("own-queue-full"), "ClusterQueue", "-a")
 
     def with_figures(number):
@@ -46,7 +46,7 @@ def test_the_figures_of_a_queue_change_nothing_in_the_log():
     ("case", "resources"),
     [("limitrange-default", {"cpu", "memory", GPU}), ("excluded-resource", {"cpu", GPU})],
 )
-def test_requests_are_known_before_kueue_has_written_them(case, resources):
+def test_workload_requests_are_derived_without_status_resource_requests(case, resources):
     objects = recorded(case)
     said = read(objects, "train").pod_sets
     del named(objects, "Workload", "train")["status"]["resourceRequests"]
@@ -54,7 +54,7 @@ def test_requests_are_known_before_kueue_has_written_them(case, resources):
     assert said[0].requests.keys() == resources
 
 
-def test_reclaimable_pods_hold_no_quota():
+def test_reclaimable_pods_use_no_quota():
     objects = recorded("own-queue-full")
     before = read(objects, "old")
     count = before.pod_sets[0].count

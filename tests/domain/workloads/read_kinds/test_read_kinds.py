@@ -1,4 +1,4 @@
-"""What the log keeps of declared kinds, of the trouble of Pods, and of Events."""
+"""The log stores trimmed objects of declared kinds, the trouble of Pods, and Events."""
 
 import gzip
 import json
@@ -74,7 +74,7 @@ def event(name="zzevent", reason="FailedMount", at=0, namespace="zzteam", **fiel
     }
 
 
-def told(*objects, observer=None):
+def observed_facts(*objects, observer=None):
     observer = observer or Observer()
     seen = (
         Observation("MODIFIED", each["apiVersion"].rpartition("/")[0], each["kind"], each) for each in objects
@@ -83,7 +83,7 @@ def told(*objects, observer=None):
     return [each for each in payloads if isinstance(each, ObjectObserved | ObjectGone | NotUnderstood)]
 
 
-def shared(cluster):
+def redacted_copy(cluster):
     file = BytesIO()
     redact_log(cluster.log, file, codes={}, spool=BytesIO)
     file.seek(0)
@@ -91,32 +91,32 @@ def shared(cluster):
     return Cluster.open(cluster.log.store, "shared", clock=cluster.clock)
 
 
-def test_nothing_that_a_container_runs_or_prints_is_kept():
+def test_container_env_args_and_output_are_not_stored():
     ended = pod("Failed", terminated={"exitCode": 1, "message": "hush"})
-    kept = told(job(), ended, event(message='unable to start: exec: "hush": not found'))
+    kept = observed_facts(job(), ended, event(message='unable to start: exec: "hush": not found'))
     assert [each.kind for each in kept] == ["Job.batch", "PodStatus", "Event"]
     assert not any(b"hush" in bytes(each.object) for each in kept)
 
 
-def test_the_history_of_an_owner_has_what_is_said_of_its_pods():
-    *_, status, said = told(job(), pod(waiting={"reason": "ErrImagePull"}), event())
+def test_pod_status_and_events_are_indexed_under_the_pods_owners_too():
+    *_, status, said = observed_facts(job(), pod(waiting={"reason": "ErrImagePull"}), event())
     assert status.about == said.about == ("Pod/zzteam/zzpod", "Job/zzteam/zzjob", "CronJob/zzteam/zzcron")
 
 
-def test_fields_that_are_not_kept_cause_no_event():
-    assert len(told(*(job(active=number, ready=number) for number in range(20)))) == 1
+def test_changes_to_trimmed_job_fields_append_no_log_event():
+    assert len(observed_facts(*(job(active=number, ready=number) for number in range(20)))) == 1
 
 
 def test_an_unknown_version_and_an_invalid_template_are_read():
-    (seen,) = told(job({"containers": "hush", "priority": "high"}, "v9"))
+    (seen,) = observed_facts(job({"containers": "hush", "priority": "high"}, "v9"))
     assert json.loads(bytes(seen.object))["spec"]["template"]["spec"] == {
         "containers": "",
         "priority": "high",
     }
 
 
-def test_a_huge_object_is_not_understood():
-    (refused,) = told(job({"nodeSelector": {"a": "b" * 300_000}}))
+def test_object_over_256_kib_is_recorded_as_not_understood():
+    (refused,) = observed_facts(job({"nodeSelector": {"a": "b" * 300_000}}))
     assert "at most 256 KiB" in refused.error
 
 
@@ -131,7 +131,7 @@ def test_a_huge_object_is_not_understood():
         pytest.param(pod("Failed"), True, id="failed"),
     ],
 )
-def test_a_status_is_kept_while_there_is_trouble(tmp_path, manifest, is_trouble):
+def test_pod_status_is_stored_only_while_pod_is_failing_or_initializing(tmp_path, manifest, is_trouble):
     with observed(tmp_path, added(pod(waiting={"reason": "ErrImagePull"}), manifest)) as cluster:
         assert (
             stored_trouble_status(cluster.state, cluster.state.pods["zzteam/zzpod"]) is not None
@@ -147,15 +147,15 @@ def test_a_status_is_kept_while_there_is_trouble(tmp_path, manifest, is_trouble)
         pytest.param(event(namespace="other"), False, id="from another namespace"),
     ],
 )
-def test_which_events_are_kept(said, is_kept):
-    assert len(told(said)) == is_kept
+def test_autoscaler_events_are_stored_but_not_routine_or_cross_namespace(said, is_kept):
+    assert len(observed_facts(said)) == is_kept
 
 
-def test_a_day_of_repetitions_is_a_few_events():
-    assert 24 <= len(told(*(event(at=at) for at in range(0, 86_400, 60)))) <= 32
+def test_event_repeated_every_minute_is_logged_about_hourly():
+    assert 24 <= len(observed_facts(*(event(at=at) for at in range(0, 86_400, 60)))) <= 32
 
 
-def test_a_flood_keeps_other_reasons_and_is_bounded(tmp_path):
+def test_event_flood_is_capped_per_object_and_spares_other_reasons(tmp_path):
     flood = [event(f"e{at}", "BackOff", at) for at in range(1, 30)]
     with observed(tmp_path, added(event(), *flood)) as cluster:
         reasons = [each.reason for each in events_about(cluster.state, "zzteam", "zzpod")]
@@ -164,14 +164,14 @@ def test_a_flood_keeps_other_reasons_and_is_bounded(tmp_path):
         assert len(cluster.state.read_objects["Event"]) == len(SLOTS)
 
 
-def test_the_next_process_tells_nothing_again():
+def test_observer_restored_from_journal_emits_no_duplicate_events():
     objects = [job(), pod("Failed"), *(event(f"e{at}", f"R{at}", at) for at in range(12))]
     journal = Journal([])
-    assert told(*objects, observer=Observer(journal))
-    assert told(*objects, observer=Observer(Journal([journal.next_page().body]))) == []
+    assert observed_facts(*objects, observer=Observer(journal))
+    assert observed_facts(*objects, observer=Observer(Journal([journal.next_page().body]))) == []
 
 
-def test_pruning_keeps_what_exists_and_redaction_leaves_no_name(tmp_path):
+def test_prune_preserves_current_objects_and_redaction_removes_all_names(tmp_path):
     changes = added(job(), job(failed=1), pod(waiting={"reason": "ErrImagePull"}), event("zzold", "Gone", 1))
     changes += [{"type": "DELETED", "object": event("zzold", "Gone", 2)}, *added(event(at=3))]
     with observed(tmp_path, [*changes, *added(event("zznew", at=9))]) as cluster:
@@ -179,7 +179,7 @@ def test_pruning_keeps_what_exists_and_redaction_leaves_no_name(tmp_path):
         assert prune(cluster, cluster.state.position).removed
         assert encode_state(Cluster.open(cluster.log.store, "observed", clock=cluster.clock).state) == before
         assert not any(b"zzold" in each.line for each in cluster.log.carried_events())
-        redacted = shared(cluster)
+        redacted = redacted_copy(cluster)
         bodies = [each.body for objects in redacted.state.read_objects.values() for each in objects.values()]
         lines = [each.line for each in (*redacted.log.carried_events(), *redacted.log.read())]
         assert not re.findall(rb"(?i)zz\w*|10\.9\.8\.7", b"".join([*bodies, *lines]))
@@ -190,7 +190,7 @@ def test_pruning_keeps_what_exists_and_redaction_leaves_no_name(tmp_path):
 
 @pytest.mark.sampled(every=9)
 @pytest.mark.parametrize("path", REPORTS, ids=lambda path: path.parent.name)
-def test_a_redacted_log_has_the_same_causes(tmp_path, path):
+def test_why_gives_same_finding_codes_for_redacted_and_original_log(tmp_path, path):
     def causes(cluster):
         jobs = all_jobs(cluster, cluster.state, None)
         return [[(each.code, each.status) for each in why_job(cluster, ref).findings] for ref in jobs]
@@ -198,7 +198,7 @@ def test_a_redacted_log_has_the_same_causes(tmp_path, path):
     with observed(
         tmp_path, added(*json.loads(gzip.decompress(path.read_bytes()))["items"]), listed=True
     ) as cluster:
-        assert sorted(causes(shared(cluster))) == sorted(causes(cluster)) != []
+        assert sorted(causes(redacted_copy(cluster))) == sorted(causes(cluster)) != []
 
 
 @pytest.mark.parametrize(
@@ -209,10 +209,10 @@ def test_a_redacted_log_has_the_same_causes(tmp_path, path):
         ("kai-queue-in-other-shard", "node-pool="),
     ],
 )
-def test_a_redacted_log_keeps_what_queues_read_of_metadata(tmp_path, name, words):
+def test_redaction_preserves_queue_findings_based_on_object_metadata(tmp_path, name, words):
     cases = json.loads(gzip.decompress((TESTS / "saved_clusters" / "queues" / "cases.json.gz").read_bytes()))
     with observed(tmp_path, added(*cases[name]["items"]), listed=True) as cluster:
-        redacted = shared(cluster)
+        redacted = redacted_copy(cluster)
         told = [why_job(redacted, ref) for ref in all_jobs(redacted, redacted.state, None)]
         assert any(words in each.text for one in told for each in one.findings)
         lines = " ".join(str(each.line) for each in redacted.log.read())
@@ -228,6 +228,6 @@ def test_a_redacted_log_keeps_what_queues_read_of_metadata(tmp_path, name, words
         ("PodStatus", b'{"metadata":{"name":"b","namespace":"a"},"status":{"containerStatuses":[1]}}'),
     ],
 )
-def test_an_import_is_checked(kind, body):
+def test_malformed_imported_object_raises_corrupt_log(kind, body):
     with pytest.raises(CorruptLog, match="a/b"):
         check_read_object(kind, "a/b", body)

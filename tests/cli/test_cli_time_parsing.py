@@ -1,0 +1,91 @@
+"""Times as people write them, in the zone of the machine."""
+
+import time
+from collections.abc import Iterator
+from datetime import UTC, datetime
+
+import click
+import pytest
+
+from ganger.cli.moments import MomentParam
+from ganger.history.times.written_times import parse_human_time
+from support.commands.cli_world import Ganger, MemoryCluster
+
+NOW = datetime(2026, 12, 17, 13, 20, tzinfo=UTC)
+
+
+@pytest.fixture
+def zone(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    """The zone of this process."""
+    with monkeypatch.context() as patch:
+        patch.setenv("TZ", request.param)
+        time.tzset()
+        yield
+    time.tzset()
+
+
+@pytest.mark.parametrize(
+    ("zone", "text", "meant"),
+    [
+        pytest.param("UTC", "02:00", "2026-12-17T02:00:00+00:00", id="a time"),
+        pytest.param("UTC", "2:00", "2026-12-17T02:00:00+00:00", id="an hour of one digit"),
+        pytest.param("UTC", "13:21", "2026-12-16T13:21:00+00:00", id="a time that is still to come today"),
+        pytest.param("UTC", "13:20:00", "2026-12-17T13:20:00+00:00", id="now, with seconds"),
+        pytest.param("Europe/Berlin", "02:00", "2026-12-17T01:00:00+00:00", id="another zone"),
+        pytest.param("Asia/Tokyo", "today 01:00", "2026-12-16T16:00:00+00:00", id="where it is later"),
+        pytest.param("Asia/Tokyo", "23:00", "2026-12-16T14:00:00+00:00", id="yesterday there"),
+        pytest.param("America/Los_Angeles", "yesterday", "2026-12-16T08:00:00+00:00", id="a day"),
+        pytest.param("UTC", "Yesterday 14:30", "2026-12-16T14:30:00+00:00", id="a day and a time"),
+        pytest.param("UTC", "2026-12-16", "2026-12-16T00:00:00+00:00", id="a date"),
+        pytest.param("UTC", "2026-12-16T02:00", "2026-12-16T02:00:00+00:00", id="without a zone"),
+        pytest.param("Europe/Berlin", "2026-07-01 02:00", "2026-07-01T00:00:00+00:00", id="summer time"),
+        pytest.param(
+            "Europe/Berlin", "2026-10-25 02:30", "2026-10-25T00:30:00+00:00", id="a time that came twice"
+        ),
+        pytest.param("UTC", "2:00:05", "2026-12-17T02:00:05+00:00", id="one digit, and seconds"),
+        pytest.param("UTC", "14 Jan 06:43", "2026-01-14T06:43:00+00:00", id="as on the web page"),
+        pytest.param("UTC", "18 Dec", "2025-12-18T00:00:00+00:00", id="a day that is still to come"),
+        pytest.param("UTC", "March 3, 2024 at 9:00", "2024-03-03T09:00:00+00:00", id="the month first"),
+        pytest.param("Asia/Tokyo", "1 May 2026 06:43:10 UTC", "2026-05-01T06:43:10+00:00", id="in UTC"),
+        pytest.param("UTC", "2 hours ago", "2026-12-17T11:20:00+00:00", id="hours ago"),
+        pytest.param("UTC", "a week ago", "2026-12-10T13:20:00+00:00", id="a week ago"),
+        pytest.param("UTC", "5m ago", "2026-12-17T13:15:00+00:00", id="a short unit"),
+        pytest.param("Asia/Kolkata", "2026-12-17 05:30", "2026-12-17T00:00:00+00:00", id="half an hour"),
+    ],
+    indirect=["zone"],
+)
+def test_local_time_parses_human_dates_and_times_in_the_local_zone(zone: None, text: str, meant: str) -> None:
+    found = parse_human_time(text, NOW)
+    assert found is not None
+    assert found.astimezone(UTC).isoformat() == meant
+
+
+@pytest.mark.parametrize("text", ["120", "-2h", "2026-12-17T02:00:00Z", "soon", "", "tomorrow", "2 pm"])
+def test_local_time_returns_none_for_positions_ages_and_other_text(text: str) -> None:
+    assert parse_human_time(text, NOW) is None
+
+
+@pytest.mark.parametrize(
+    ("text", "told"),
+    [
+        pytest.param("25:00", "'25:00': ", id="no such hour"),
+        pytest.param("2026-02-30", "'2026-02-30': ", id="no such day"),
+        pytest.param("2999-01-01 02:00", "which is in the future", id="the future"),
+        pytest.param("tomorrow", "must be a position", id="another word"),
+    ],
+)
+def test_time_option_rejects_impossible_future_and_unknown_times(text: str, told: str) -> None:
+    with pytest.raises(click.BadParameter, match=told):
+        MomentParam().convert(text, None, None)
+
+
+@pytest.mark.parametrize("zone", ["Europe/Berlin"], indirect=True)
+def test_at_with_a_local_time_prints_the_assumed_time_zone(
+    ganger: Ganger, book: MemoryCluster, zone: None
+) -> None:
+    told = ganger("get", "pods", "--at", "2026-01-01 01:01", "-o", "name")
+    assert told.err == "2026-01-01 01:01 is 2026-01-01 01:01 CET\n"
+    assert "pod/trainer-0" in told.out
+    assert ganger("get", "pods", "--at", "2025-12-31").err.endswith(
+        "error: 2025-12-30T23:00:00Z is before the log begins, at 2026-01-01T00:00:00Z\n"
+    )

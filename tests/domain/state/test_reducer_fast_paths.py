@@ -1,0 +1,116 @@
+"""The fast paths of the fold give the same State as its general paths."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from random import Random
+from unittest.mock import patch
+
+from hypothesis import given
+from hypothesis import strategies as st
+from msgspec import Raw
+
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import PodBound, PodGroupDeleted, PodUpdated
+from ganger.domain.state import reducer
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.reducer import fold
+from ganger.domain.state.snapshots.codec import encode_state
+from ganger.domain.state.state import State
+from ganger.testing.strategies import memory_clusters
+from support.objects.build import MemoryLog, node, pod
+from support.objects.memory_clusters import MemoryCluster
+
+
+@contextmanager
+def without_fast_paths() -> Iterator[None]:
+    """Every change of a Pod is undoing how it was counted, changing it, and counting it anew."""
+
+    def bind(state: State, pod: Pod, node: str) -> None:
+        state.remove_pod(pod)
+        pod.node, pod.nominated = node, None
+        state.add_pod(pod)
+
+    with (
+        patch.object(State, "bind", bind),
+        patch.object(State, "_stays_without_parent", lambda *_: False),
+        patch.object(reducer, "_is_status_report", lambda *_: False),
+    ):
+        yield
+
+
+def observable(state: State, now: int) -> tuple[object, ...]:
+    """All that others can learn of `state`."""
+    queue = state.queue
+    every = (*state.groups.values(), *state.composites.values())
+    nodes = sorted({pod.node for pod in state.pods.values() if pod.node is not None})
+    return (
+        encode_state(state),
+        {
+            key: (members.pending, members.gated, members.terminating)
+            for key, members in state.members.items()
+        },
+        {key: (members.bound, members.foreign) for key, members in state.members.items()},
+        {name: state.waiting_pods(name) for name, entity in queue.entities.items() if not entity.is_pod},
+        (
+            state.bound_priorities,
+            state.group_priorities,
+            state.nominated,
+            state.evicted,
+            state.deleting_groups,
+        ),
+        [(state.forest.has_quorum(group), state.forest.count_ready_children(group.key)) for group in every],
+        [state.nodes.pods(node) for node in nodes],
+        set(state.nodes.pods_on_nodes.peers()),
+        set(queue.wake_conditions()),
+        queue_view(state, now),
+    )
+
+
+def queue_view(state: State, now: int) -> tuple[object, ...]:
+    queue = state.queue
+    moments = (now, now + SECOND, now + 400 * SECOND)
+    lanes = [[(lane, entity.name) for lane, entity in queue.entities_by_lane(moment)] for moment in moments]
+    return queue.first_due(now), queue.next_due_time(), queue.next_incomplete_report(now), lanes
+
+
+def change_externally(book: MemoryCluster, random: Random) -> None:
+    """Bind random Pods and delete random groups, as another client might."""
+    without = [pod for pod in book.state.pods.values() if pod.node is None]
+    nodes = sorted(book.state.node_records)
+    for each in random.sample(without, random.randint(0, len(without)) if nodes else 0):
+        book.append(PodBound(pod=each.key, uid=each.uid, group=each.group, node=random.choice(nodes)))
+    for group in list(book.state.groups.values()):
+        if random.random() < 0.2:
+            book.append(PodGroupDeleted(key=group.key, uid=group.uid))
+
+
+@given(memory_clusters(min_size=10), st.randoms(use_true_random=False))
+def test_fold_gives_same_state_with_and_without_fast_paths(book: MemoryCluster, random: Random) -> None:
+    change_externally(book, random)
+    book.settle()
+    short, long = State(), State()
+    for event in book.events:
+        fold(short, [event])
+        with without_fast_paths():
+            fold(long, [event])
+        assert observable(short, event.at) == observable(long, event.at), event
+
+
+@given(memory_clusters(min_size=10), st.randoms(use_true_random=False))
+def test_queue_order_does_not_depend_on_earlier_queries(book: MemoryCluster, random: Random) -> None:
+    change_externally(book, random)
+    book.settle()
+    asked = State()
+    for event in book.events:
+        queue_view(fold(asked, [event]), event.at)
+        if random.random() < 0.1:
+            unasked = fold(State(), book.events[: event.position])
+            assert queue_view(unasked, event.at) == queue_view(asked, event.at), event
+
+
+def test_terminal_status_update_clears_nominated_node_of_pod() -> None:
+    hopeful = {**pod("a", node="n"), "status": {"nominatedNodeName": "n"}}
+    story = MemoryLog(node("n"), hopeful)
+    assert story.state.pods["default/a"].nominated == "n"
+    story.append(PodUpdated(key="default/a", status=Raw(b'{"phase":"Succeeded"}')))
+    assert story.state.pods["default/a"].nominated is None

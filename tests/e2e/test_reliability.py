@@ -1,0 +1,71 @@
+"""What docs/reliability.md promises, with real servers; `make soak` does more of it, for longer."""
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from soak import kills, outages, pauses, poison, starve
+from soak.acknowledged import Acknowledged
+from soak.clients import watching, writing
+from soak.harness import Harness
+from support.objects.build import node, pod
+from support.running.api_world import PODS
+from support.suite.rounds import rounds
+
+
+@pytest.fixture
+def harness(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Harness]:
+    return Harness(tmp_path, lambda: request.getfixturevalue("postgres"))
+
+
+def test_killed_server_loses_no_acknowledged_write(harness: Harness) -> None:
+    store, acknowledged = harness.new_file_store(), Acknowledged()
+    kills.kill(harness, store, acknowledged)
+    harness.check(store, acknowledged)
+    assert harness.figures.broken == []
+
+
+@pytest.mark.slow
+def test_other_replica_accepts_writes_while_leader_process_is_paused(
+    harness: Harness, postgres_url: str
+) -> None:
+    store = f"{postgres_url}&options=-c%20idle_in_transaction_session_timeout%3D1s"
+    with (
+        harness.serving(store) as leader,
+        harness.serving(store) as other,
+        writing(leader, Acknowledged(), harness.random),
+        pauses.paused(harness, leader),
+    ):
+        pauses.write(harness, other)
+    assert harness.figures.broken == []
+
+
+@pytest.mark.sampled(every=2)
+@pytest.mark.parametrize("outage", [outages.refuse, outages.be_read_only])
+@pytest.mark.slow
+def test_scheduling_and_watches_resume_after_postgresql_outage(
+    harness: Harness, postgres_url: str, outage: outages.Outage
+) -> None:
+    with harness.serving(postgres_url) as server, watching(server) as (watch,):
+        server.post("/api/v1/nodes", node("n"))
+        server.post(PODS, pod("p", annotations={"ganger.dev/run-seconds": "1"}))  # ends during the outage
+        outage(harness.postgres(), 2)
+        uid = harness.start_gang(server, outages.MOST_S, "after an outage")
+        harness.wait(lambda: uid in watch.heard, outages.MOST_S, "until a watch tells of it")
+    assert harness.figures.broken == []
+
+
+@pytest.mark.slow
+def test_malformed_requests_do_not_disrupt_concurrent_writers(harness: Harness) -> None:
+    acknowledged = Acknowledged()
+    with harness.serving("ganger.db") as server, writing(server, acknowledged, harness.random):
+        poison.send_bodies(harness, server, rounds(poison.TYPES[:2], ci=poison.TYPES))
+        poison.send_objects(harness, server, rounds(15, ci=50))
+    assert harness.figures.broken == acknowledged.defects == []
+
+
+@pytest.mark.slow
+def test_health_probes_are_answered_during_expensive_queries(harness: Harness) -> None:
+    starve.run(harness, pods=500, questions=20)
+    assert harness.figures.broken == []

@@ -1,0 +1,154 @@
+"""CI does not let a test of PostgreSQL or in a browser be skipped; at one's own desk it may be.
+
+CI also runs `slow` tests, and all cases of `sampled` tests. A test that starts a process needs a marker.
+Each run has the same examples, a time limit for each test, and a SIGINT that works.
+"""
+
+import os
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from support.paths import REPO
+
+SKIPPING = """
+import pytest
+
+@pytest.mark.parametrize("store", ["sqlite", "{skipped}"])
+def test_store(store):
+    if store == "{skipped}":
+        pytest.skip("no server here")
+"""
+SAMPLED = """
+import pytest
+
+@pytest.mark.sampled(every=3)
+@pytest.mark.parametrize("number", range(6))
+def test_few(number): ...
+
+@pytest.mark.parametrize("number", range(2))
+def test_all(number): ...
+
+@pytest.mark.slow
+def test_long(): ...
+"""
+STARTING = """
+import pytest
+from subprocess import run
+
+@pytest.mark.processes
+def test_marked(): run(["true"])
+
+def test_unmarked(): run(["true"])
+"""
+INTERRUPTING = """
+import signal, subprocess
+
+def test_interrupt(): assert subprocess.run(["sh", "-c", "kill -INT $$"]).returncode == -signal.SIGINT
+"""
+HANGING = """
+from hypothesis import given, strategies as st
+
+@given(st.integers())
+def test_hangs(number):
+    while True: pass
+
+def test_next(): ...
+"""
+DRAWING = """
+import os
+from hypothesis import given, strategies as st
+
+if os.environ.get("IMPORT_MORE"):
+    import ganger.domain.kube.messages
+
+@given(st.lists(st.text(), min_size=30))
+def test_draws(texts): print("drawn", ascii(texts))
+"""
+
+
+def _pytest(folder: Path, tests: str, ci: str, *words: str) -> subprocess.CompletedProcess[str]:
+    (folder / "test_store.py").write_text(tests)
+    config = ["-c", str(REPO / "pyproject.toml"), "--rootdir", str(folder), "-p", "no:cacheprovider"]
+    return subprocess.run(
+        [sys.executable, "-m", "pytest", *config, *words, folder],
+        env=os.environ | {"CI": ci, "PYTHONPATH": str(REPO / "tests"), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+
+
+@pytest.mark.parametrize(
+    ("ci", "skipped", "expected"),
+    [
+        pytest.param("true", "postgresql", pytest.ExitCode.TESTS_FAILED, id="PostgreSQL in CI"),
+        pytest.param("true", "browser", pytest.ExitCode.TESTS_FAILED, id="browser in CI"),
+        pytest.param("true", "windows", pytest.ExitCode.OK, id="anything else in CI"),
+        pytest.param("", "postgresql", pytest.ExitCode.OK, id="PostgreSQL at one's desk"),
+        pytest.param("", "browser", pytest.ExitCode.OK, id="browser at one's desk"),
+    ],
+)
+@pytest.mark.slow
+def test_skipping_a_required_test_fails_the_run_only_in_ci(
+    ci: str, skipped: str, expected: int, tmp_path: Path
+) -> None:
+    run = _pytest(tmp_path, SKIPPING.format(skipped=skipped), ci)
+    assert run.returncode == expected, run.stdout + run.stderr
+    assert "1 passed, 1 skipped" in run.stdout
+
+
+@pytest.mark.parametrize(
+    ("ci", "words", "expected"),
+    [
+        ("true", (), "9 passed in"),
+        ("", (), "4 passed, 5 deselected"),
+        ("", ("-k", "few or long"), "7 passed"),
+    ],
+)
+def test_slow_and_sampled_cases_are_deselected_only_in_plain_local_runs(
+    ci: str, words: tuple[str, ...], expected: str, tmp_path: Path
+) -> None:
+    assert expected in _pytest(tmp_path, SAMPLED, ci, *words).stdout
+
+
+def test_starting_a_subprocess_without_processes_marker_fails_the_test(
+    tmp_path: Path, request: pytest.FixtureRequest
+) -> None:
+    assert request.node.get_closest_marker("processes"), "this test has it by rule"
+    told = _pytest(tmp_path, STARTING, "", "-p", "support.suite.processes").stdout
+    assert "1 failed, 1 passed" in told
+    assert "@pytest.mark.processes is missing: ['true']" in told
+
+
+def test_subprocess_gets_sigint_even_if_pytest_inherited_it_as_ignored(tmp_path: Path) -> None:
+    handler = signal.signal(signal.SIGINT, signal.SIG_IGN)
+    try:
+        assert "1 passed" in _pytest(tmp_path, INTERRUPTING, "").stdout
+    finally:
+        signal.signal(signal.SIGINT, handler)
+
+
+def test_hanging_hypothesis_test_times_out_and_the_next_test_runs(tmp_path: Path, monkeypatch) -> None:
+    assert "PYTEST_TIMEOUT" in os.environ
+    monkeypatch.setenv("PYTEST_TIMEOUT", "2")
+    output = _pytest(tmp_path, HANGING, "", "-p", "pytest_timeout").stdout
+    assert "1 failed, 1 passed" in output
+    assert "TimeLimitExceeded: Timeout" in output
+
+
+@pytest.mark.parametrize(("profile", "is_repeated"), [("", True), ("soak", False)])
+def test_hypothesis_examples_are_deterministic_except_in_soak_profile(
+    profile: str, is_repeated: bool, tmp_path: Path, monkeypatch
+) -> None:
+    def examples() -> list[str]:
+        return [line for line in _pytest(tmp_path, DRAWING, "", "-s").stdout.splitlines() if "drawn" in line]
+
+    monkeypatch.setenv("HYPOTHESIS_PROFILE", profile)
+    first = examples()
+    monkeypatch.setenv("IMPORT_MORE", "1")
+    assert len(first) == 10
+    assert (examples() == first) is is_repeated

@@ -1,0 +1,207 @@
+"""Rules of the repository that no linter checks: a pure domain, locked dependencies, true docs."""
+
+import ast
+import os
+import re
+import tomllib
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from packaging.requirements import Requirement
+from packaging.utils import canonicalize_name
+
+from support.paths import REPO
+
+COPIED = (
+    REPO / "examples" / "traces",
+    *(REPO / "tests" / folder for folder in ("cases", "conformance", "histories")),
+)
+TOOLS_FOLDER = re.compile(r"__pycache__|build|dist|.+\.egg-info|\.(?!ci$).+")
+TEXT_SUFFIXES = frozenset(".ini .json .lock .mako .md .py .toml .txt .yaml".split())
+DECISIONS = sorted((REPO / "docs" / "decisions").glob("0*.md"))
+LOCKS = sorted((REPO / "requirements").glob("*.lock"))
+
+PAGES = sorted(
+    [REPO / "README.md", REPO / "CONTRIBUTING.md", REPO / "CHANGELOG.md", *(REPO / "docs").glob("*.md")]
+)
+"""The pages for users and newcomers. Decisions are not among them: they stay as they were written."""
+
+CODE_FOLDERS = tuple("api benchmarks deploy domain examples ganger migrations store tests".split())
+FOR_CONTRIBUTORS = ("CONTRIBUTING.md", "architecture.md")
+PURE_FOLDERS = ("domain", "ganger/why/explaining", "ganger/why/counterfactuals")
+
+IMPURE_MODULES = frozenset(
+    "asyncio concurrent contextvars ctypes getpass glob http io locale logging multiprocessing os "
+    "pathlib platform queue random secrets select shutil signal socket sqlite3 subprocess tempfile "
+    "threading time urllib uuid warnings weakref zoneinfo".split()
+)
+IMPURE_FUNCTIONS = frozenset("breakpoint eval exec hash id input open print".split())
+CLOCK_METHODS = frozenset("now today utcnow".split())
+
+
+def _own_text_files() -> Iterator[Path]:
+    """Every text file that is written here: nothing that tools made, nothing that was copied in."""
+    for folder, subfolders, names in os.walk(REPO):
+        subfolders[:] = sorted(
+            name
+            for name in subfolders
+            if not TOOLS_FOLDER.fullmatch(name) and Path(folder, name) not in COPIED
+        )
+        for name in sorted(names):
+            if Path(name).suffix in TEXT_SUFFIXES or name in ("Makefile", "run", ".gitignore"):
+                yield Path(folder, name)
+
+
+FOLDER_TEXTS = [
+    path
+    for path in _own_text_files()
+    if path.name == "__init__.py"
+    and path.relative_to(REPO).parts[0] in ("api", "domain", "ganger", "migrations", "store")
+]
+
+
+def _impurities(source: str) -> list[str]:
+    found = []
+    for node in ast.walk(ast.parse(source)):
+        match node:
+            case ast.Import(names=names):
+                modules = [alias.name for alias in names]
+            case ast.ImportFrom(module=str(module)):
+                modules = [module]
+            case ast.Call(func=ast.Name(id=name)) if name in IMPURE_FUNCTIONS:
+                found.append(f"line {node.lineno}: {name}()")
+                continue
+            case ast.Call(func=ast.Attribute(attr=name)) if name in CLOCK_METHODS:
+                found.append(f"line {node.lineno}: .{name}()")
+                continue
+            case _:
+                continue
+        found += [
+            f"line {node.lineno}: import {module}"
+            for module in modules
+            if module.split(".")[0] in IMPURE_MODULES or module.startswith("numpy.random")
+        ]
+    return found
+
+
+@pytest.mark.parametrize(
+    "path",
+    sorted(path for each in PURE_FOLDERS for path in (REPO / each).rglob("*.py")),
+    ids=lambda path: path.relative_to(REPO).as_posix(),
+)
+def test_domain_code_uses_no_clock_randomness_or_io(path: Path) -> None:
+    assert _impurities(path.read_text()) == []
+
+
+@pytest.mark.parametrize(
+    ("source", "expected"),
+    [
+        pytest.param("import os.path", ["line 1: import os.path"], id="import"),
+        pytest.param("from time import monotonic", ["line 1: import time"], id="from"),
+        pytest.param("def f():\n    import random", ["line 2: import random"], id="import in a function"),
+        pytest.param("datetime.now(UTC)", ["line 1: .now()"], id="clock"),
+        pytest.param("hash(pod)", ["line 1: hash()"], id="hash"),
+        pytest.param("hashlib.sha256(line).digest()", [], id="a hash that is the same everywhere"),
+        pytest.param("from ganger.domain.errors import Invalid", [], id="ours"),
+    ],
+)
+def test_purity_check_detects_impure_imports_and_calls(source: str, expected: list[str]) -> None:
+    assert _impurities(source) == expected
+
+
+def test_no_regular_expression_repeats_a_group_possessively() -> None:
+    """Python 3.11.2, that of Debian 12, matches such a repeat wrongly. `(?>(?:…)*)` means the same."""
+    repeat = re.compile(r"(?<![(\\])\)[*+?]\+")
+    assert [
+        path.name for path in _own_text_files() if path.suffix == ".py" and repeat.search(path.read_text())
+    ] == []
+
+
+def test_each_decision_record_has_a_unique_number() -> None:
+    numbers = [match[1] for path in DECISIONS if (match := re.match(r"(\d{4})-[a-z0-9-]+\.md$", path.name))]
+    assert len(set(numbers)) == len(DECISIONS)
+
+
+@pytest.mark.parametrize("path", [p for p in _own_text_files() if p.suffix == ".md"], ids=lambda p: p.name)
+def test_relative_markdown_links_point_to_existing_files(path: Path) -> None:
+    links = re.findall(r"\]\(([^)#\s]+)[^)]*\)", path.read_text())
+    dead = [link for link in links if "://" not in link and not (path.parent / link).exists()]
+    assert dead == []
+
+
+@pytest.mark.parametrize("path", PAGES, ids=lambda path: path.name)
+def test_paths_in_the_docs_exist(path: Path) -> None:
+    named = re.findall(rf"`((?:{'|'.join(CODE_FOLDERS)})/[\w./-]*)`", path.read_text())
+    assert [each for each in named if not (REPO / each).exists()] == []
+    modules = {f"/{each.relative_to(REPO)}" for each in _own_text_files() if each.suffix == ".py"}
+    short = re.findall(r"`([\w/]+\.py)`", path.read_text()) if path.name in FOR_CONTRIBUTORS else []
+    assert [each for each in short if not any(module.endswith(f"/{each}") for module in modules)] == []
+
+
+def test_architecture_folder_table_matches_import_linter_layers() -> None:
+    contracts = tomllib.loads((REPO / "pyproject.toml").read_text())["tool"]["importlinter"]["contracts"]
+    layers = {each["id"]: [layer.split(" | ") for layer in each.get("layers", ())] for each in contracts}
+    text = (REPO / "docs/architecture.md").read_text().partition("## The folders")[2].partition("\n## ")[0]
+    cells = re.findall(r"^\| (`.*?) \|", text, re.MULTILINE)
+    rows = [re.findall(r"(\w+)(?:/|\.py)`", cell) for cell in cells]
+    assert rows == [*layers["folders"][:-1], *layers["domain-layers"]]
+
+
+@pytest.mark.parametrize("path", FOLDER_TEXTS, ids=lambda path: path.parent.relative_to(REPO).as_posix())
+def test_each_package_docstring_names_existing_modules_to_read(path: Path) -> None:
+    named = re.findall(r"`([\w/]+(?:\.py|/))`", ast.get_docstring(ast.parse(path.read_text())) or "")
+    assert named
+    assert [each for each in named if not any((folder / each).exists() for folder in path.parents)] == []
+
+
+def test_make_targets_of_the_docs_exist() -> None:
+    targets = set(re.findall(r"^([a-z]+):", (REPO / "Makefile").read_text(), flags=re.MULTILINE))
+    named = {
+        (path.name, target)
+        for path in _own_text_files()
+        if path.suffix == ".md"
+        for target in re.findall(r"`make ([a-z]+)", path.read_text())
+    }
+    assert named
+    assert [each for each in named if each[1] not in targets] == []
+
+
+def _pins(lock: Path) -> dict[str, set[str]]:
+    """Versions by name; two of one name where they differ by Python."""
+    pins: dict[str, set[str]] = {}
+    for name, version in re.findall(r"^([\w.\-]+)==([^\s;]+)", lock.read_text(), flags=re.MULTILINE):
+        pins.setdefault(canonicalize_name(name), set()).add(version)
+    return pins
+
+
+def _requirements(lock: str) -> list[Requirement]:
+    project = tomllib.loads((REPO / "pyproject.toml").read_text())
+    groups = project["dependency-groups"]
+    wanted: dict[str, list[str]] = {
+        "runtime": project["project"]["dependencies"] + groups["build"],
+        "dev": project["project"]["dependencies"] + groups["build"] + groups["test"] + groups["bench"],
+        "lock": groups["lock"],
+    }
+    return [Requirement(text) for text in wanted[lock]]
+
+
+@pytest.mark.parametrize("lock", LOCKS, ids=lambda lock: lock.stem)
+def test_lock_files_satisfy_the_requirements_of_pyproject(lock: Path) -> None:
+    pins = _pins(lock)
+    for requirement in _requirements(lock.stem):
+        versions = pins.get(canonicalize_name(requirement.name), set())
+        assert versions, f"`make lock`: {requirement.name} is not in {lock.name}"
+        assert all(requirement.specifier.contains(version) for version in versions), requirement
+
+
+@pytest.mark.parametrize("lock", LOCKS, ids=lambda lock: lock.stem)
+def test_lock_is_all_pins_with_hashes(lock: Path) -> None:
+    text = re.sub(r"\s*#.*", "", lock.read_text())
+    for entry in text.replace("\\\n", " ").splitlines():
+        assert re.fullmatch(r"\S+==\S+( ; .+?)?(\s+--hash=sha256:[0-9a-f]{64})+\s*", entry), entry
+
+
+def test_runtime_and_dev_lock_files_pin_the_same_versions() -> None:
+    runtime, dev = _pins(REPO / "requirements" / "runtime.lock"), _pins(REPO / "requirements" / "dev.lock")
+    assert {name: dev.get(name) for name in runtime} == runtime

@@ -1,0 +1,201 @@
+"""Checks that `why`, `why -A`, `report --by job`, `build_timeline` and the metrics agree about each job."""
+
+import asyncio
+from collections import Counter
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from prometheus_client.parser import text_string_to_metric_families
+
+from ganger.api.monitoring.job_metrics import JobMetrics
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.gpus.cards import to_card_count
+from ganger.domain.gpus.counts import total_gpus
+from ganger.domain.job_life import JobState
+from ganger.domain.state.snapshots.codec import copy_state
+from ganger.domain.workloads.jobs.reader import is_active
+from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
+from ganger.domain.workloads.read_scope import SNAPSHOT_SOURCES
+from ganger.domain.workloads.reporters.kubelet import container_reports
+from ganger.history.lookup.jobs import all_jobs, job_of
+from ganger.history.timeline import MIN_POINTS, build_timeline
+from ganger.report.gpu_time_series import timeline_with_gpus
+from ganger.report.job_index import JOB_CREATOR_KINDS
+from ganger.report.projection import build_projection
+from ganger.report.report import build_report
+from ganger.report.totals import ReportGroup
+from ganger.why.case.case import Case
+from ganger.why.case.job_gpus import gpus_per_pod
+from ganger.why.checks.started import (
+    failing_containers,
+    life_stage_of_pods,
+    runs_elsewhere,
+    runs_on_lost_node,
+)
+from ganger.why.question import why_job
+from ganger.why.waiting.many_jobs import gpu_demand_of
+from ganger.why.waiting.overview import overview_at
+from ganger.why.waiting.overview_items import UnstartedJob
+from ganger.worker.cluster import Cluster
+
+
+class Job(NamedTuple):
+    """`listed` is its item in `why -A`, and `row` its latest run in `report --by job`."""
+
+    case: Case
+    listed: UnstartedJob | None
+    row: ReportGroup | None
+
+    @property
+    def started(self) -> bool | None:
+        return True if self.listed is None else self.listed.started
+
+
+def jobs_of(cluster: Cluster) -> list[Job]:
+    state, now = copy_state(cluster.state), cluster.clock.now()
+    listed = {each.job.subject: each for each in overview_at(cluster, None, None).items}
+    groups = sorted(
+        build_report(build_projection(cluster), by="job").groups, key=lambda each: str(each.created)
+    )
+    rows = {Ref(str(each.kind).partition(".")[0], str(each.namespace), each.name): each for each in groups}
+    cases = (Case(cluster, state, now, ref) for ref in all_jobs(cluster, state, None))
+    return [Job(case, listed.get(case.ref.subject), rows.get(case.ref)) for case in cases]
+
+
+def metrics_of(cluster: Cluster) -> Counter[str]:
+    """The sum of each metric."""
+    metrics = JobMetrics([cluster])
+    metrics.patience_s = 120
+    found = Counter[str]()
+    for family in text_string_to_metric_families(asyncio.run(metrics.text(lambda *_: True)).decode()):
+        for sample in family.samples:
+            found[sample.name] += sample.value
+    return found
+
+
+def disagreements(cluster: Cluster, jobs: list[Job] | None = None) -> list[str]:
+    """Describe each disagreement. A caller that has `jobs_of(cluster)` already can pass them."""
+    jobs = jobs or jobs_of(cluster)
+    return [
+        *(f"{job.case.ref.subject}: {each}" for job in jobs for each in _job_disagreements(job)),
+        *_sum_disagreements(cluster, jobs),
+    ]
+
+
+def _job_disagreements(job: Job) -> Iterator[str]:
+    case, listed, row = job
+    if (alone := why_job(case.cluster, case.ref, now=case.now).started) != job.started:
+        yield f"started is {alone} in why, and {job.started} in why -A"
+    if row is None:
+        yield from () if _needs_no_report_row(case) else ("it has no row",)
+        return
+    gpus = listed.exact_gpus if listed else to_card_count(gpu_demand_of(case).gpus)
+    if gpus != row.exact_gpus and not _may_have_other_size(case, row):
+        yield f"GPUs: {gpus} in why, and {row.exact_gpus} in report"
+    if (row.started is None) if job.started else (row.started is not None and not _has_run(case, row)):
+        yield f"start: {job.started} in why, and {row.started} in report"
+    if row.stage not in (stages := _allowed_report_stages(job)):
+        yield f"stage: {stages} in why, and {row.stage} in report"
+
+
+# Where the commands rightly differ: `why` tells of the present, and a row of a whole run.
+
+
+def _needs_no_report_row(case: Case) -> bool:
+    """The Jobs of a CronJob have the rows, and so have jobs that share a gang. A service can be at zero."""
+    job = case.job
+    shares_gang = not job.parts and any(job_of(case.cluster, case.state, pod) != case.ref for pod in job.pods)
+    return case.ref.kind in JOB_CREATOR_KINDS or shares_gang or (job.wanted == 0 and not job.pods)
+
+
+def _may_have_other_size(case: Case, row: ReportGroup) -> bool:
+    """A row keeps the GPUs with which the job started. `why` counts no Pod that has ended or terminates."""
+    is_saved = case.state.observed is not None and case.state.observed.source in SNAPSHOT_SOURCES
+    if row.stage == "ended" or not all(map(is_active, case.job.pods)):
+        return True
+    return row.started is not None and (not is_saved or _is_rolling_out(case))
+
+
+def _has_run(case: Case, row: ReportGroup) -> bool:
+    """A job that ran, and then crashed or was preempted, keeps its first start."""
+    for pod in case.job.pods:
+        if (status := stored_trouble_status(case.state, pod)) is None:
+            if pod.phase != "Pending":
+                return True
+        elif any(
+            each.is_running or any(end and end.began for end in (each.failure, each.before))
+            for each in container_reports(status)
+            if not each.is_init
+        ):
+            return True
+    return bool(row.preemptions)
+
+
+def _is_rolling_out(case: Case) -> bool:
+    return case.job.wanted != case.job.replicas or case.ref.kind == "LeaderWorkerSet"
+
+
+def _allowed_report_stages(job: Job) -> set[str]:
+    """`report` says `queued` where the queue does. `why` also works out what a queue will do."""
+    case, view = job.case, job.case.job
+    facts = view.parts[0].facts if view.parts else None
+    codes = {each.code for each in job.listed.findings} if job.listed else set()
+    stage = JobState.RUNNING if runs_elsewhere(case) else life_stage_of_pods(case)
+    if facts and facts.has_ended:  # its run lasts while it has Pods on nodes
+        stages = set(JobState) if view.bound else {JobState.ENDED}
+    elif not (facts or view.bound or view.pending) and (
+        view.pods or job.started or "queue.finished" in codes
+    ):
+        stages = {JobState.ENDED}
+    elif not (facts or view.bound) and view.pending and all(pod.deletion for pod in view.pending):
+        stages = {stage, JobState.ENDED}  # a Pod that is deleted without a node never runs
+    elif stage is not JobState.SCHEDULING:
+        stages = (
+            {stage, JobState.QUEUED} if view.pending and "queue.quotaExceeded" in codes else {stage}
+        )  # it grows
+    elif facts and facts.suspended:
+        stages = {JobState.QUEUED}
+    else:
+        is_gated = any(pod.spec.gates for pod in view.pending)
+        stages = (
+            {stage, JobState.QUEUED} if is_gated or any(each.foreign for each in view.groups) else {stage}
+        )
+    if _report_counts_more_pods(case):
+        stages |= {each for each in JobState if stage < each < JobState.ENDED}
+    return {each.name.lower() for each in stages}
+
+
+def _report_counts_more_pods(case: Case) -> bool:
+    """`report` believes the phase of a Pod on a lost node, and of one that runs again after a crash.
+
+    It also counts the Pods of an earlier step that have succeeded, and the old Pods of a rollout.
+    """
+    return _is_rolling_out(case) or any(
+        pod.phase == "Succeeded"
+        or (pod.phase == "Running" and pod.deletion is not None)
+        or runs_on_lost_node(case, pod)
+        or any(
+            each.is_running or each.is_init
+            for each in failing_containers(case, pod)
+            if pod.phase == "Running"
+        )
+        for pod in case.job.pods
+    )
+
+
+def _sum_disagreements(cluster: Cluster, jobs: list[Job]) -> Iterator[str]:
+    metrics = metrics_of(cluster)
+    last = (
+        timeline_with_gpus(cluster, build_timeline(cluster, points=MIN_POINTS), is_asked=True)
+        .moments[-1]
+        .gpus
+    )
+    on_nodes = total_gpus(each for job in jobs for each in gpus_per_pod(job.case, job.case.job.bound))
+    unstarted = sum(job.listed.exact_gpus for job in jobs if job.listed)
+    figures = {
+        "allocatable": (last.allocatable, metrics["ganger_allocatable_gpus"]),
+        "in use": (last.in_use, metrics["ganger_allocated_gpus"], to_card_count(on_nodes)),
+        "waiting": (last.waiting, metrics["ganger_waiting_gpus"]),
+        "not started": (unstarted, metrics["ganger_unstarted_gpus"]),
+    }
+    yield from (f"GPUs {name}: {each}" for name, each in figures.items() if max(each) - min(each) > 1e-4)

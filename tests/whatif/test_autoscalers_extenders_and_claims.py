@@ -1,0 +1,185 @@
+"""`whatif` says no only if neither an autoscaler nor an extender can help, and counts new volume claims."""
+
+import pytest
+
+from ganger.domain.errors import BadRequest
+from ganger.testing.manifests import GPU, node, pod
+from support.objects.sample_jobs import SAMPLES
+from support.objects.submitted_jobs import (
+    OVER,
+    POLICIES,
+    VOLCANO,
+    claim_of,
+    cluster_of,
+    deployment,
+    job,
+    lone_pod,
+    quota,
+    thing,
+    verdict,
+)
+
+POOL, TYPE, MEMORY = "karpenter.sh/nodepool", "node.kubernetes.io/instance-type", "nvidia.com/gpumem"
+TAINT = {"key": "team", "effect": "NoSchedule"}
+
+
+def pool(*, limits=(), labels=(), types=(), taints=(), **fields):
+    requirements = [{"key": TYPE, "operator": "In", "values": types}] if types else []
+    template = {
+        "metadata": {"labels": dict(labels)},
+        "spec": {"requirements": requirements, "taints": taints},
+    }
+    return thing(
+        "karpenter.sh/v1", "NodePool", "a", {"limits": dict(limits), "template": template, **fields}, ""
+    )
+
+
+def with_karpenter(*objects):
+    """Return a cluster with 24 GPUs, of which 8 are in the NodePool."""
+    return cluster_of(node("k", cpu="64", gpu=8, labels={POOL: "a", TYPE: "large"}), *objects)
+
+
+def running(name, spec=None):
+    made = pod(name, node="n0", namespace="default") | {"status": {"phase": "Running"}}
+    return made | {"spec": made["spec"] | (spec or {})}
+
+
+@pytest.mark.parametrize(
+    ("node_pool", "manifest", "starts"),
+    [
+        pytest.param(pool(), job(3, 8), True, id="it fits already"),
+        pytest.param(pool(), job(5, 8), None, id="no limits"),
+        pytest.param(pool(limits={GPU: 24}), job(5, 8), None, id="just within the limit"),
+        pytest.param(pool(limits={GPU: 23}), job(5, 8), False, id="just over the limit"),
+        pytest.param(pool(limits={"cpu": 64}), job(4, 8), False, id="another limit is reached"),
+        pytest.param(pool(limits={"nodes": 2}, types=["large"]), job(5, 8), False, id="too few nodes"),
+        pytest.param(pool(limits={GPU: 12}, types=["large"]), job(25, 1), False, id="no whole node is left"),
+        pytest.param(pool(types=["large"]), job(1, 16), False, id="its only type is too small"),
+        pytest.param(pool(types=["large", "other"]), job(1, 16), None, id="another type may be larger"),
+        pytest.param(pool(replicas=1), job(4, 8), False, id="a static pool"),
+        pytest.param(pool(taints=[TAINT]), job(4, 8), False, id="a taint"),
+        pytest.param(
+            pool(taints=[TAINT]), job(4, 8, tolerations=[{"operator": "Exists"}]), None, id="tolerated"
+        ),
+        pytest.param(
+            pool(labels={"a": "b"}), job(1, 1, nodeSelector={"a": "b"}), None, id="a label of the pool"
+        ),
+        pytest.param(pool(), job(1, 1, nodeSelector={"a": "b"}), False, id="a label of no pool"),
+        pytest.param(pool(), job(1, 1, nodeSelector={TYPE: "other"}), None, id="a label of the cloud"),
+        pytest.param(pool(), job(2, 8, nodeSelector={"kubernetes.io/hostname": "n0"}), False, id="one node"),
+        pytest.param(pool(), lone_pod("a", 16), None, id="a single Pod"),
+        pytest.param(pool(), job(4, 8, schedulerName="volcano"), False, id="a Queue has its own limit"),
+        pytest.param(pool(), job(1, 9, schedulerName="volcano"), None, id="a Pod of Volcano"),
+        pytest.param(pool(), job(4, 8, priorityClassName="none"), False, id="another cause"),
+        pytest.param(
+            pool(),
+            job(4, 8, volumes=[{"name": "a", "persistentVolumeClaim": {"claimName": "none"}}]),
+            False,
+            id="a missing claim",
+        ),
+    ],
+)
+def test_start_is_unknown_only_if_karpenter_node_pool_could_add_a_fitting_node(
+    submit, node_pool, manifest, starts
+):
+    queue = thing(VOLCANO, "Queue", "default", {"capability": {GPU: 24}}, "")
+    (found,) = submit(with_karpenter(node_pool, queue), manifest)
+    assert (found.starts, "Karpenter" in found.not_judged) == (starts, starts is None)
+
+
+@pytest.mark.parametrize(
+    ("sign", "name"),
+    [
+        (node("k", labels={POOL: "a"}), "Karpenter"),
+        (running("karpenter-1"), "Karpenter"),
+        (running("aws-cluster-autoscaler-1"), "Cluster Autoscaler"),
+        (
+            node("k", taints=[{"key": "DeletionCandidateOfClusterAutoscaler", "effect": "PreferNoSchedule"}]),
+            "Cluster",
+        ),
+        (running("horizontal-autoscaler"), ""),
+    ],
+)
+def test_autoscaler_detected_by_pod_label_or_taint_makes_start_unknown(submit, sign, name):
+    (found,) = submit(cluster_of(sign), job(3, 8))
+    assert (found.starts, name in found.not_judged) == (None if name else False, True)
+
+
+def with_memory(manifest):
+    manifest["spec"]["template"]["spec"]["containers"][0]["resources"]["limits"][MEMORY] = "3000"
+    return manifest
+
+
+@pytest.mark.parametrize("scheduler", ["default-scheduler", "plugins"])
+@pytest.mark.parametrize(
+    ("sign", "gpus", "starts"),
+    [("user", 1, None), ("user", 9, False), ("hami-device-plugin-1", 1, None), ("other", 1, False)],
+)
+def test_start_is_unknown_if_only_a_scheduler_extender_resource_is_lacking(
+    submit, scheduler, sign, gpus, starts
+):
+    spec = with_memory(job(1, 1, schedulerName="plugins"))["spec"]["template"]["spec"]
+    objects = cluster_of(running(sign, spec if sign == "user" else None))
+    (found,) = submit(objects, with_memory(job(1, gpus, schedulerName=scheduler)))
+    assert (found.starts, "extender" in found.not_judged) == (starts, starts is None)
+
+
+def test_extender_resource_is_not_blamed_when_gpus_are_lacking(submit):
+    (found,) = submit(cluster_of(running("hami-device-plugin-1")), with_memory(job(1, 9)))
+    assert found.starts is False
+    assert found.would_help
+    assert MEMORY not in str((found.findings, found.would_help))
+
+
+def test_remedy_raises_karpenter_node_pool_limit_to_the_needed_gpus(submit):
+    (found,) = submit(with_karpenter(pool(limits={GPU: 16}, types=["large"])), job(6, 8))
+    assert found.would_help[0].change == f"raise spec.limits of NodePool a to at least 32 {GPU}"
+
+
+def test_lower_request_remedy_for_spark_mentions_operator_not_template(submit):
+    spark = SAMPLES["SparkApplication.sparkoperator.k8s.io"](2, 16).written[-1]
+    (found,) = submit(cluster_of(), spark | {"metadata": {"name": "a", "namespace": "default"}})
+    (lower,) = (each.change for each in found.would_help if each.kind == "lowerRequest")
+    assert "template" not in lower
+    assert "with what its operator adds" in lower
+
+
+def with_storage(*objects):
+    default = {"storageclass.kubernetes.io/is-default-class": "true"}
+    fast = thing("storage.k8s.io/v1", "StorageClass", "fast", namespace="", annotations=default)
+    del fast["spec"]
+    return cluster_of(
+        fast | {"provisioner": "a.example.com", "volumeBindingMode": "WaitForFirstConsumer"}, *objects
+    )
+
+
+def stateful_set():
+    made = deployment(2, 1) | {"kind": "StatefulSet"}
+    made["spec"]["volumeClaimTemplates"] = [{"metadata": {"name": "data"}, "spec": claim_of("5Gi")}]
+    return made
+
+
+@pytest.mark.parametrize(("policy", "code"), POLICIES)
+def test_quota_and_limit_range_apply_to_ephemeral_templated_and_plain_pvcs(submit, policy, code):
+    ephemeral = [{"name": "data", "ephemeral": {"volumeClaimTemplate": {"spec": claim_of("5Gi")}}}]
+    for manifest in (job(2, 1, volumes=ephemeral), stateful_set()):
+        assert verdict(submit(with_storage(policy), manifest)) == (code is None, code)
+    pods = [lone_pod(name, 1) for name in "ab"]
+    found = submit(
+        with_storage(policy), *(one | {"spec": one["spec"] | {"volumes": ephemeral}} for one in pods)
+    )
+    assert verdict(found[1:]) == (code is None, code)
+    claims = [thing("v1", "PersistentVolumeClaim", name, claim_of("5Gi")) for name in "ab"]
+    if code is None:
+        assert submit(with_storage(policy), *claims) == ()
+    else:
+        with pytest.raises(
+            BadRequest, match='"b" .* exceeded quota' if code == OVER else '"a" .* LimitRange'
+        ):
+            submit(with_storage(policy), *claims)
+
+
+def test_stateful_set_reuses_existing_pvcs_without_needing_more_quota(submit):
+    left = (thing("v1", "PersistentVolumeClaim", f"data-a-{index}", claim_of("5Gi")) for index in range(2))
+    objects = with_storage(quota("requests.storage", "10Gi", "10Gi"), *left)
+    assert verdict(submit(objects, stateful_set())) == (True, None)

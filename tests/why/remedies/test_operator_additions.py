@@ -1,0 +1,38 @@
+"""Beside real operators, the commands that are called tested are those which started the job."""
+
+import gzip
+import json
+
+import pytest
+
+from support.commands.cli_world import Ganger
+from support.paths import TESTS
+
+CASES = json.loads(gzip.decompress((TESTS / "saved_clusters" / "additions" / "cases.json.gz").read_bytes()))
+TOLD = {
+    "jobset-exclusive-other": ("each rack is taken: by Pod other-", ["delete jobset.jobset.x-k8s.io other"]),
+    "jobset-exclusive-no-label": ("no node has the label rack", ["label node n0 rack="]),
+    "jobset-small-rack": ("n1 is cordoned", []),
+    "jobset-two-quotas": ("allows 1 count/jobs.batch", ['{"count/jobs.batch":"2","pods":"4"}']),
+    "kueue-lws-other-queue": ("LocalQueue big, after you delete it", []),
+    "kueue-lws-quota": ("from 5 to 12 cpu", []),
+    "kueue-ray-submitter": ("from 4 to 6 cpu", ['"value":"6"']),
+    "lws-zero": ("so it wants no Pod", ['{"replicas":1}']),
+    "ray-autoscaled-too-many": ("it requests 4 cpu", []),
+    "ray-autoscaler-quota": ("the Pods need 5500m", ['{"requests.cpu":"6"}']),
+    "ray-job-quota": ("4 wanted", ['{"limits.cpu":"6","pods":"4"}']),
+    "ray-limitrange": ("container wait-gcs-ready has requests.cpu 200m", ['"value":"200m"']),
+    "ray-service-quota": ("allows 0 services", ['{"services":"1"}']),
+}
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_saved_operator_cases_give_expected_cause_and_tested_commands(name, tmp_path, capsys, monkeypatch):
+    dump, (words, expected) = tmp_path / "cluster.json", TOLD[name]
+    dump.write_text(json.dumps(CASES[name]["dump"]))
+    ganger, asked = Ganger(capsys, monkeypatch), ("why", *CASES[name]["ask"], "-f", str(dump))
+    assert words in " ".join(ganger(*asked).out.split())
+    remedies = json.loads(ganger(*asked, "-o", "json").out)["wouldHelp"]
+    tested = [each["commands"][0] for each in remedies if each["proved"] and each["commands"]]
+    assert len(tested) == len(expected)
+    assert all(part in command for part, command in zip(expected, tested, strict=True))
