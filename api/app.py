@@ -94,7 +94,7 @@ def create_app(
     app.state.clusters = clusters
     app.state.policy = policy or AccessPolicy()
     app.state.title = title
-    app.state.required_slots = AllSlots()
+    app.state.slots = AllSlots()
     ganger_routers = (
         history.router,
         why.router,

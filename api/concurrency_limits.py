@@ -106,7 +106,7 @@ class AllSlots:
 
 def slots_of(request: Request) -> AllSlots:
     """The slots of the server that answers `request`."""
-    return cast(AllSlots, request.app.state.required_slots)
+    return cast(AllSlots, request.app.state.slots)
 
 
 class SlotRoute(APIRoute):

@@ -234,7 +234,7 @@ def _completes_deletion(world: AdmissionView, kind: Kind, key: str, decoded: Obj
     if old.meta.deletion_timestamp is None or decoded.meta.finalizers:
         return False
     if isinstance(decoded, Pod):
-        running = decoded.asked.node_name and decoded.meta.deletion_grace_period_seconds
+        running = decoded.ensured_spec.node_name and decoded.meta.deletion_grace_period_seconds
         terminal = decoded.status is not None and decoded.status.phase in TERMINAL_PHASES
         return terminal or not running
     return not (kind is kinds.COMPOSITE_POD_GROUP and world.has_child_groups(key))
@@ -267,13 +267,13 @@ def _normalize_deletion_fields(made: Object, old: ObjectMeta | None) -> None:
     """
     new = made.meta
     before = None if old is None else old.deletion_timestamp
-    observed = isinstance(made, Pod) and (made.asked.node_name or new.finalizers)
+    observed = isinstance(made, Pod) and (made.ensured_spec.node_name or new.finalizers)
     if new.deletion_timestamp is None and new.deletion_grace_period_seconds is None:
         return
     if new.deletion_timestamp is None or (before is None and not observed):
         new.deletion_timestamp = new.deletion_grace_period_seconds = None
     elif new.deletion_grace_period_seconds is None and isinstance(made, Pod):
-        spec = made.asked
+        spec = made.ensured_spec
         new.deletion_grace_period_seconds = spec.termination_grace_period_seconds if spec.node_name else 0
 
 

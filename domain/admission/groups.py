@@ -53,7 +53,7 @@ _IMMUTABLE_AFTER_POLICY = (
 
 def set_defaults(group: PodGroup | CompositePodGroup) -> None:
     """Set the defaults that the API server sets before priority admission."""
-    spec = group.asked
+    spec = group.ensured_spec
     if spec.disruption_mode is None:
         spec.disruption_mode = DisruptionMode.read({"single": {}})
 
@@ -66,7 +66,7 @@ def add_protection_finalizer(group: PodGroup) -> None:
 
 def group_faults(group: PodGroup) -> list[FieldError]:
     """All errors in a new PodGroup."""
-    spec = group.asked
+    spec = group.ensured_spec
     errors = meta.meta_faults(POD_GROUP, group.meta)
     if spec.parent_composite_pod_group_name is not None and spec.workload_ref is None:
         text = "must be set when parentCompositePodGroupName is set"
@@ -82,7 +82,7 @@ def group_faults(group: PodGroup) -> list[FieldError]:
 
 def composite_faults(group: CompositePodGroup) -> list[FieldError]:
     """All errors in a new CompositePodGroup."""
-    spec = group.asked
+    spec = group.ensured_spec
     errors = meta.meta_faults(COMPOSITE_POD_GROUP, group.meta)
     errors += _parent_name_faults(spec.parent_composite_pod_group_name)
     if spec.workload_ref is None:
@@ -96,7 +96,7 @@ def composite_faults(group: CompositePodGroup) -> list[FieldError]:
 
 def group_update_faults(group: PodGroup, old: PodGroup) -> list[FieldError]:
     """All errors in an update of the PodGroup `old` to `group`: only `minCount` may change."""
-    new, before = group.asked, old.asked
+    new, before = group.ensured_spec, old.ensured_spec
     found = meta.meta_update_faults(group.meta, old.meta)
     found += immutable_faults("spec", new, before, ("parent_composite_pod_group_name", "workload_ref"))
     found += policy_update_faults("spec.schedulingPolicy", new.scheduling_policy, before.scheduling_policy)
@@ -105,7 +105,7 @@ def group_update_faults(group: PodGroup, old: PodGroup) -> list[FieldError]:
 
 def composite_update_faults(group: CompositePodGroup, old: CompositePodGroup) -> list[FieldError]:
     """All errors in an update of the CompositePodGroup `old` to `group`: nothing may change."""
-    new, before = group.asked, old.asked
+    new, before = group.ensured_spec, old.ensured_spec
     found = meta.meta_update_faults(group.meta, old.meta)
     fields = ("parent_composite_pod_group_name", "workload_ref", "scheduling_policy")
     return found + immutable_faults("spec", new, before, (*fields, *_IMMUTABLE_AFTER_POLICY))

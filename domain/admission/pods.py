@@ -58,7 +58,7 @@ IMMUTABLE_SPEC_MESSAGE = (
 
 def set_defaults(pod: Pod) -> None:
     """Set the defaults that the API server sets before priority admission."""
-    spec = pod.asked
+    spec = pod.ensured_spec
     if not spec.restart_policy:
         spec.restart_policy = "Always"
     if spec.node_name == "":
@@ -86,7 +86,7 @@ def set_defaults(pod: Pod) -> None:
 
 def pod_faults(pod: Pod) -> list[FieldError]:
     """All errors in a new Pod."""
-    spec = pod.asked
+    spec = pod.ensured_spec
     found = meta.meta_faults(POD, pod.meta)
     found += _spec_faults(spec)
     if spec.node_name and spec.scheduling_gates:
@@ -282,7 +282,7 @@ def _scheduling_group_faults(spec: PodSpec) -> list[FieldError]:
 
 def pod_update_faults(pod: Pod, old: Pod) -> list[FieldError]:
     """All errors in an update of the Pod `old` to `pod`, which is complete."""
-    new, before = pod.asked, old.asked
+    new, before = pod.ensured_spec, old.ensured_spec
     errors = meta.meta_update_faults(pod.meta, old.meta)
     errors += _added_gate_faults(new, before)
     for field in ("containers", "init_containers"):

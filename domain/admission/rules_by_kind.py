@@ -73,27 +73,27 @@ class Rules(msgspec.Struct, Generic[M], frozen=True):
 
 
 def _admit_pod(priority_classes: Classes, pod: Pod) -> None:
-    priority.resolve_priority(kinds.POD, pod.meta.name or "", pod.asked, priority_classes)
+    priority.resolve_priority(kinds.POD, pod.meta.name or "", pod.ensured_spec, priority_classes)
 
 
 def _preserve_priority_and_node(priority_classes: Classes, pod: Pod, old: Pod) -> None:
-    priority.preserve_priority(pod.asked, old.asked, priority_classes)
-    pod.asked.node_name = pod.asked.node_name or old.asked.node_name
+    priority.preserve_priority(pod.ensured_spec, old.ensured_spec, priority_classes)
+    pod.ensured_spec.node_name = pod.ensured_spec.node_name or old.ensured_spec.node_name
 
 
 def _admit_group(priority_classes: Classes, group: PodGroup) -> None:
-    spec, is_alpha = group.asked, alpha_version_of(group.meta.annotations) is not None
+    spec, is_alpha = group.ensured_spec, alpha_version_of(group.meta.annotations) is not None
     if not is_alpha or spec.priority_class_name or spec.priority is not None:  # else its Pods have one
         priority.resolve_priority(kinds.POD_GROUP, group.meta.name or "", spec, priority_classes)
     groups.add_protection_finalizer(group)
 
 
 def _preserve_group_priority(priority_classes: Classes, group: _Group, old: _Group) -> None:
-    priority.preserve_priority(group.asked, old.asked, priority_classes)
+    priority.preserve_priority(group.ensured_spec, old.ensured_spec, priority_classes)
 
 
 def _admit_composite(known: Classes, group: CompositePodGroup) -> None:
-    priority.resolve_priority(kinds.COMPOSITE_POD_GROUP, group.meta.name or "", group.asked, known)
+    priority.resolve_priority(kinds.COMPOSITE_POD_GROUP, group.meta.name or "", group.ensured_spec, known)
 
 
 def _admit_priority_class(known: Classes, priority_class: PriorityClass) -> None:

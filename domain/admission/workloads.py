@@ -48,7 +48,7 @@ _IMMUTABLE = (
 
 def workload_faults(workload: Workload) -> list[FieldError]:
     """All errors in a new Workload."""
-    spec = workload.asked
+    spec = workload.ensured_spec
     found = meta.meta_faults(WORKLOAD, workload.meta) + _tree_faults(spec)
     found += _exactly_one_list_faults(spec)
     if spec.controller_ref is not None:
@@ -58,7 +58,7 @@ def workload_faults(workload: Workload) -> list[FieldError]:
 
 def workload_update_faults(workload: Workload, old: Workload) -> list[FieldError]:
     """All errors in an update: the templates must stay the same, except for `minCount`."""
-    spec, before = workload.asked, old.asked
+    spec, before = workload.ensured_spec, old.ensured_spec
     found = meta.meta_update_faults(workload.meta, old.meta) + _tree_faults(spec)
     found += _exactly_one_list_faults(spec)
     found += immutable_faults("spec", spec, before, ("controller_ref",))

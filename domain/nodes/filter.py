@@ -189,7 +189,7 @@ def _passes_topology_filters(counts: TopologyCounts, row: int) -> bool:
 def _with_peers_on_node(counts: TopologyCounts, row: int, peers: Iterable[Peer]) -> Iterator[None]:
     """While it is entered, Pods like `peers` count as being on the node in `row`."""
     for peer in peers:
-        counts.note(peer, row, 1)
+        counts.count_placed_pod(peer, row, 1)
     yield
     for peer in peers:
-        counts.note(peer, row, -1)
+        counts.count_placed_pod(peer, row, -1)

@@ -123,7 +123,7 @@ class ScoreInputAt(NamedTuple):
 class PlacementListener(Protocol):
     """Counts Pods on nodes, and is informed of each that a NodeUsage assumes or takes off again."""
 
-    def note(self, peer: Peer, row: int, times: int) -> None:
+    def count_placed_pod(self, peer: Peer, row: int, times: int) -> None:
         """Count `times` more Pods like `peer` on the node in `row`."""
 
 
@@ -488,7 +488,7 @@ class NodeUsage:
         if listener is None:
             listener = self._listeners[shape] = make(self, shape)
             for (peer, row), times in self._assumed.items():
-                listener.note(peer, row, times)
+                listener.count_placed_pod(peer, row, times)
         return cast("W", listener)
 
     def _writable_ports(self) -> HostPorts:
@@ -539,7 +539,7 @@ class NodeUsage:
         self._assumed[peer, row] = self._assumed.get((peer, row), 0) + times
         for listener in self._listeners.values():
             if listener is not informed:
-                listener.note(peer, row, times)
+                listener.count_placed_pod(peer, row, times)
 
     def _extra_scored_columns(self, ask: RequestVector) -> list[tuple[str, int]]:
         """The resources that are scored for a Pod besides cpu and memory, with their columns.

@@ -186,7 +186,7 @@ def _place_with_inter_pod_rules(
         if len(feasible.rows) == 0:
             break
         row = feasible.best_row(ahead.points)
-        counts.note(shape.peer, row, 1)
+        counts.count_placed_pod(shape.peer, row, 1)
         placed.append(row)
         ahead.record_placement(row)
     usage.assume_all(placed, shape, informed=counts)

@@ -190,7 +190,7 @@ class TopologyCounts:
         part._shares = {}
         return part
 
-    def note(self, peer: Peer, row: int, times: int) -> None:
+    def count_placed_pod(self, peer: Peer, row: int, times: int) -> None:
         """Count `times` more Pods like `peer` on the node in `row`."""
         for tally, weight in self._increments_for(peer):
             tally.add_one(row, weight * times)

@@ -56,7 +56,7 @@ class VersionInference:
         self._kubelets = 0
         self._groups = (0, NEWEST)
 
-    def note(self, observations: Iterable[Observation]) -> ClusterVersion:
+    def infer_version(self, observations: Iterable[Observation]) -> ClusterVersion:
         """The version that `observations` and all earlier ones show."""
         if self._said:
             return ClusterVersion(self._said, "server")

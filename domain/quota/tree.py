@@ -149,7 +149,7 @@ class QuotaTree:
         """Return the nominalQuota of `node`, plus what its children may lend."""
         return self._total[node].get(pair, 0)
 
-    def kept(self, node: QuotaNode, pair: FlavorResource) -> int:
+    def unlendable_quota(self, node: QuotaNode, pair: FlavorResource) -> int:
         """Return the quota that the lendingLimit of `node` does not let it lend."""
         return self._kept[node].get(pair, 0)
 
@@ -181,7 +181,7 @@ class QuotaTree:
     ) -> dict[FlavorResource, int]:
         """The part of `more` usage that the parent of `node` would see."""
         return {
-            pair: max(0, amount - max(0, self.kept(node, pair) - self.used(node, pair)))
+            pair: max(0, amount - max(0, self.unlendable_quota(node, pair) - self.used(node, pair)))
             for pair, amount in more.items()
         }
 
@@ -200,7 +200,7 @@ class QuotaTree:
             if at == 0:
                 free = total - used
                 continue
-            kept, limit = self.kept(one, pair), self.quota(one, pair).borrowing_limit
+            kept, limit = self.unlendable_quota(one, pair), self.quota(one, pair).borrowing_limit
             if limit is not None:
                 free = min(free, total - max(kept, used) + limit)
             free += max(0, kept - used)
@@ -211,7 +211,7 @@ class QuotaTree:
         *below, root = self._path[node]
         most = self.subtree_quota(root, pair)
         for one in reversed(below):
-            most += self.kept(one, pair)
+            most += self.unlendable_quota(one, pair)
             if (limit := self.quota(one, pair).borrowing_limit) is not None:
                 most = min(most, self.subtree_quota(one, pair) + limit)
         return most
@@ -225,7 +225,7 @@ class QuotaTree:
         found = BindingLimit(root, "nominalQuota", self.subtree_quota(root, pair))
         available = found.amount - (0 if idle else self.used(root, pair))
         for one in reversed(below):
-            used, kept = 0 if idle else self.used(one, pair), self.kept(one, pair)
+            used, kept = 0 if idle else self.used(one, pair), self.unlendable_quota(one, pair)
             available += max(0, kept - used)
             limit = self.quota(one, pair).borrowing_limit
             if limit is not None and (allowed := self.subtree_quota(one, pair) + limit - used) <= available:
@@ -242,7 +242,7 @@ class QuotaTree:
             used = self.used(one, pair)
             if used + amount <= self.subtree_quota(one, pair):
                 return self._height[one], True
-            amount -= max(0, self.kept(one, pair) - used)
+            amount -= max(0, self.unlendable_quota(one, pair) - used)
         return self._height[root], False
 
     def workloads_with_quota(

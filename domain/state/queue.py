@@ -381,7 +381,7 @@ class Queue:
         for lines in (self.refused, self.ungated, self.classes, self.without_demand):
             lines.discard(name)
 
-    def note(self, kind: ChangeKind, position: int) -> None:
+    def record_change(self, kind: ChangeKind, position: int) -> None:
         """Record a change of `kind` at `position`, without waking anything."""
         self.last_changes[kind] = position
 
@@ -391,7 +391,7 @@ class Queue:
 
     def record_and_wake(self, kind: ChangeKind, position: int) -> None:
         """Record a change of `kind` at `position` and wake every entity that waits for this kind."""
-        self.note(kind, position)
+        self.record_change(kind, position)
         for wake_condition in self.wake_conditions(kind):
             self.wake(wake_condition, position)
 

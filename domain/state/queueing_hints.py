@@ -84,7 +84,7 @@ def on_pod_removed(state: State, node: str, spec: SchedulingSpec, position: int)
     if spec.peer.terms is not None:  # its anti-affinity may have barred Pods from other nodes, too
         queue.record_and_wake(ChangeKind.FREED, position)
         return
-    queue.note(ChangeKind.FREED, position)
+    queue.record_change(ChangeKind.FREED, position)
     if not queue.any_waits_for_change:
         return
     # 1. Wake the entities that are nominated to the node, and all that need volumes or devices.
@@ -116,7 +116,7 @@ def on_pod_placed(state: State, node: str, spec: SchedulingSpec, position: int) 
     if spec.peer.terms is not None:
         queue.record_and_wake(ChangeKind.MOVE, position)
         return
-    queue.note(ChangeKind.MOVE, position)
+    queue.record_change(ChangeKind.MOVE, position)
     if not queue.any_waits_for_change or node not in state.nodes:
         return
     facts = state.nodes.facts(node)
@@ -176,7 +176,7 @@ def on_unit_gained_pod(state: State, pod: Pod, position: int) -> None:
 def _wake_for_rules(state: State, peers: tuple[Peer, ...], position: int) -> None:
     """Wake the entities with affinity or spread rules that match one of `peers`."""
     queue = state.queue
-    queue.note(ChangeKind.RULE, position)
+    queue.record_change(ChangeKind.RULE, position)
     for wake_condition in queue.wake_conditions(ChangeKind.RULE):
         beyond = None
         for peer in peers:
@@ -201,7 +201,7 @@ def on_claim_object_changed(state: State, kind: str, position: int, *, was_in_us
     elif was_in_use or kind not in _CLAIM_KINDS:
         queue.record_and_wake(ChangeKind.CLAIM, position)
     else:
-        queue.note(ChangeKind.CLAIM, position)
+        queue.record_change(ChangeKind.CLAIM, position)
         for wake_condition in queue.wake_conditions(ChangeKind.CLAIM):
             queue.wake(
                 wake_condition, position, beyond=0 if wake_condition.change_kind is ChangeKind.ANY else 1
@@ -246,7 +246,7 @@ def on_node_deleted(state: State, node: str, position: int) -> None:
 
 def _wake_for_node(state: State, before: NodeFacts | None, after: NodeFacts, position: int) -> None:
     queue = state.queue
-    queue.note(ChangeKind.FREED, position)
+    queue.record_change(ChangeKind.FREED, position)
     wake_nominated_to(state, after.name, position)
     # An eligible node can help even without more capacity. New labels may put it into another topology
     # domain, or a plugin of another package may accept it now. Such plugins are not asked, since a log is

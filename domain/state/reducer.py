@@ -261,7 +261,7 @@ def _move_pod_to_group(state: State, pod: Pod, group: str | None, position: int,
     before, pod.group = pod.group, state.intern_group_key(group)
     state.add_pod(pod)
     if state.queue.by_demand and is_running(pod):
-        state.queue.note(ChangeKind.FREED, position)  # as a victim it has the priority of its group
+        state.queue.record_change(ChangeKind.FREED, position)  # as a victim it has the priority of its group
     if before is None:
         state.queue.drop(pod.subject)
     else:

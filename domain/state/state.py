@@ -145,7 +145,7 @@ class State:
     def on_read_object_changed(self, kind: str, key: str, before: ReadObject | None) -> None:
         """Call this after an object in `read_objects` has come, changed or gone."""
         if self._time_limits is not None:
-            self._time_limits.note(kind, key, before, self.read_objects[kind].get(key))
+            self._time_limits.on_object_changed(kind, key, before, self.read_objects[kind].get(key))
 
     def set_observed_cluster(self, observed: ClusterObserved) -> None:
         """Make this the State of an observed cluster, with the rules of its Kubernetes version."""

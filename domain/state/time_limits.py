@@ -37,9 +37,11 @@ class TimeLimits:
         """The Workloads whose limit is running."""
         self._by_subject: dict[str, Limit] | None = None
         for key, found in objects.get(_WORKLOADS, {}).items():
-            self.note(_WORKLOADS, key, None, found)
+            self.on_object_changed(_WORKLOADS, key, None, found)
 
-    def note(self, kind: str, key: str, before: ReadObject | None, after: ReadObject | None) -> None:
+    def on_object_changed(
+        self, kind: str, key: str, before: ReadObject | None, after: ReadObject | None
+    ) -> None:
         """Update the limits after an object of any kind has changed. None stands for a missing object."""
         if kind == _JOBS:
             if (before and _parse_job_limit(before.body)) != (after and _parse_job_limit(after.body)):

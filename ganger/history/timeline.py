@@ -288,7 +288,9 @@ def _totals_at(
     """The position and the totals at each of `times`, which are before `end`."""
     if not times:
         return
-    cached = deque(cluster.past_totals.kept(cluster.log.position_at(times[0]), end.position, every=step))
+    cached = deque(
+        cluster.past_totals.load_samples(cluster.log.position_at(times[0]), end.position, every=step)
+    )
     folded = _TotalsFolder(cluster)
     for time in times:
         while cached and cached[0].next_at <= time:

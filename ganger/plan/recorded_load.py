@@ -103,7 +103,7 @@ class LoadBuilder:
                     for key in (*members.bound, *members.pending, *members.foreign):
                         self._update_pod_life(key, event.at)
             case ev.NodeAdded(key=key) | ev.NodeUpdated(key=key) | ev.NodeDeleted(key=key):
-                self._nodes.note(key)
+                self._nodes.record_node_change(key)
             case _:
                 pass
 
@@ -302,9 +302,9 @@ class RecordedNodes:
         self._daemons: dict[str, dict[str, int]] = {}
         self._most_daemons: dict[str, tuple[int, ...]] = {}
         for name in state.node_records:
-            self.note(name)
+            self.record_node_change(name)
 
-    def note(self, name: str) -> None:
+    def record_node_change(self, name: str) -> None:
         """Record that a node was added, updated or deleted. A heartbeat or a new image is no change."""
         state, versions = self._state, self._versions.setdefault(name, [])
         at, pods = state.at, sum(state.nodes.pods(name).values())

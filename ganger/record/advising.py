@@ -41,7 +41,7 @@ class RecorderAdvice:
         """Not listed either, but advice does not wait for them."""
         self._paused_until = 0
 
-    def note(self, arrival: Arrival) -> None:
+    def on_arrival(self, arrival: Arrival) -> None:
         """Track which scopes are listed. Call it before the arrival is written."""
         if not affects_decisions(arrival.scope):
             return

@@ -38,7 +38,7 @@ class SchedulerHook(Protocol):
     epoch: int
     reconciler: Reconciler
 
-    def note(self, arrivals: Sequence[Arrival]) -> None:
+    def on_arrivals(self, arrivals: Sequence[Arrival]) -> None:
         """Take note of the `arrivals` that the recorder has just written to the log."""
 
     def turn(self, commit: Callable[[Sequence[Payload]], None]) -> float | Obstacle:

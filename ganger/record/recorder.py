@@ -262,7 +262,7 @@ class Recorder:
                 if arrival.seen is not None:
                     self._seen.append(arrival.seen)
             else:
-                self._advice.note(arrival)
+                self._advice.on_arrival(arrival)
                 self._on_list_or_watch_change(arrival)
         self._facts += self._gaps.take_due_events(self._now())
         if (observed := self._cluster.state.observed) is not None:
@@ -337,7 +337,7 @@ class Recorder:
                 figures.agreements.update(each.agreement for each in advice)
 
     def _run_scheduler_hook(self, hook: SchedulerHook, arrivals: Sequence[Arrival]) -> None:
-        hook.note(arrivals)
+        hook.on_arrivals(arrivals)
         if self._stopped.is_set():
             return
         try:

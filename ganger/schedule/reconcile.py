@@ -145,7 +145,7 @@ class ResourceVersions:
         """The resourceVersion; empty if the object is gone, unseen in this term, or of no built-in kind."""
         return self._versions.get(kind, {}).get(key, "")
 
-    def note(self, arrivals: Sequence[Arrival]) -> None:
+    def on_arrivals(self, arrivals: Sequence[Arrival]) -> None:
         """Update from `arrivals`. Skips Events, and custom kinds that share a built-in kind's name."""
         for arrival in arrivals:
             if (arrival.scope.api_group, arrival.scope.kind) not in OWN:

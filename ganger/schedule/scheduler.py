@@ -318,10 +318,10 @@ class LeaderTerm:
         for actuator in self._actuators:
             actuator.close()
 
-    def note(self, arrivals: Sequence[Arrival]) -> None:
+    def on_arrivals(self, arrivals: Sequence[Arrival]) -> None:
         """Store the resourceVersions of `arrivals`; renew the Lease. Raises StaleEpoch and NameTaken."""
         self._lead.raise_if_lost()
-        self._versions.note(arrivals)
+        self._versions.on_arrivals(arrivals)
         if self._lead.is_leading():
             self._name_lease.acquire_or_renew(self._cluster.state.config)
 

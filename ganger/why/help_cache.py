@@ -110,7 +110,7 @@ class _CachedSearch:
         self._answers, self._at, self._unwanted = answers, at, unwanted
         self.remedies: list[Remedy] = []
 
-    def kept(self, case: Case, find: Callable[[SearchBudget], RemedyResults]) -> RemedyResults:
+    def cached_or_find(self, case: Case, find: Callable[[SearchBudget], RemedyResults]) -> RemedyResults:
         def search(stop: Callable[[], bool]) -> RemedyResults:
             budget = SearchBudget(None, stop)
             budget.scale_to_cluster(case.state)

@@ -103,7 +103,7 @@ class PastTotals:
         except StoreError:
             return  # they are a cache
 
-    def kept(self, first: int, last: int, *, every: int) -> list[TotalsBetween]:
+    def load_samples(self, first: int, last: int, *, every: int) -> list[TotalsBetween]:
         """Load the stored totals at positions from `first` to `last`, in order.
 
         Only totals with a multiple of `every` microseconds between their two events are returned.

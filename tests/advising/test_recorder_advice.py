@@ -46,7 +46,7 @@ def test_advice_is_due_only_while_needed_kinds_are_listed_and_watched(
     gaps = GapTracker()
     advice = RecorderAdvice(record.cluster, gaps, [NODES, GROUPS, EVENTS])
     for arrival in arrivals:
-        advice.note(arrival)
+        advice.on_arrival(arrival)
         if isinstance(arrival, WatchBroke):
             gaps.on_watch_broken(arrival)
     assert len(advice.due_advice()) == expected
@@ -69,11 +69,11 @@ def test_broken_job_watch_is_an_obstacle_to_binding_but_not_to_advice(record: Ad
     """A kind that was never listed has no gap."""
     gaps, jobs = GapTracker(), Scope("jobs.batch", "Job")
     advice = RecorderAdvice(record.cluster, gaps, [jobs])
-    advice.note(broke := WatchBroke(jobs, 1, "unreachable", "internal error"))
+    advice.on_arrival(broke := WatchBroke(jobs, 1, "unreachable", "internal error"))
     assert (advice.staleness_obstacle() is None, len(advice.due_advice())) == (False, 1)
-    advice.note(ListEnded(jobs, "1"))
+    advice.on_arrival(ListEnded(jobs, "1"))
     assert advice.staleness_obstacle() is None
-    advice.note(broke)
+    advice.on_arrival(broke)
     gaps.on_watch_broken(broke)
     assert advice.staleness_obstacle() is not None
     gaps.on_watch_resumed(jobs, 2)

@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 
 from support.objects.build import node, pod
-from support.running.api_world import BOOK, NODES, PODS, Api
+from support.running.api_world import GANGER_V1, NODES, PODS, Api
 
-CONFIG = f"{BOOK}/config"
+CONFIG = f"{GANGER_V1}/config"
 
 
 def document(**fields: Any) -> dict[str, Any]:
@@ -19,7 +19,7 @@ def document(**fields: Any) -> dict[str, Any]:
 
 
 def head(api: Api) -> int:
-    position: int = api.get(f"{BOOK}/log/head")["position"]
+    position: int = api.get(f"{GANGER_V1}/log/head")["position"]
     return position
 
 

@@ -1,7 +1,7 @@
 import pytest
 
 from support.objects.build import node, pod
-from support.running.api_world import BOOK, NODES, PODS, Api
+from support.running.api_world import GANGER_V1, NODES, PODS, Api
 
 
 @pytest.fixture
@@ -14,7 +14,7 @@ def moved(api: Api) -> Api:
 
 
 def test_diff_lists_object_and_queue_changes_since_a_position(moved: Api) -> None:
-    found = moved.get(f"{BOOK}/diff?from=1")
+    found = moved.get(f"{GANGER_V1}/diff?from=1")
 
     assert [(each["object"], each["change"]) for each in found["objects"]] == [
         ("Node/n1", "created"),
@@ -32,7 +32,7 @@ def test_diff_lists_object_and_queue_changes_since_a_position(moved: Api) -> Non
 
 
 def test_diff_between_identical_times_is_empty(moved: Api) -> None:
-    found = moved.get(f"{BOOK}/diff?from=2026-01-01T00:00:00Z&to=2026-01-01T00:00:00Z")
+    found = moved.get(f"{GANGER_V1}/diff?from=2026-01-01T00:00:00Z&to=2026-01-01T00:00:00Z")
 
     assert (found["objects"], found["lanes"], found["configuration"]) == ([], [], [])
 
@@ -49,7 +49,7 @@ def test_diff_between_identical_times_is_empty(moved: Api) -> None:
 def test_diff_rejects_missing_invalid_or_future_positions(
     moved: Api, query: str, code: int, told: str
 ) -> None:
-    found, _, message = moved.refused("GET", f"{BOOK}/diff?{query}")
+    found, _, message = moved.refused("GET", f"{GANGER_V1}/diff?{query}")
 
     assert found == code
     assert told in message

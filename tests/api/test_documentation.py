@@ -11,13 +11,13 @@ from jsonpointer import JsonPointer
 from ganger.api import schemas
 from support.objects.build import node, pod
 from support.paths import REPO
-from support.running.api_world import BOOK, NODES, PODS, Api
+from support.running.api_world import GANGER_V1, NODES, PODS, Api
 
 PAGE = (REPO / "docs" / "api.md").read_text(encoding="utf-8")
 
 
 def test_api_docs_mention_only_routes_that_exist(api: Api) -> None:
-    named = set(re.findall(r"`(/[\w/.]+)`", PAGE)) - {BOOK, "/clusters/NAME"}
+    named = set(re.findall(r"`(/[\w/.]+)`", PAGE)) - {GANGER_V1, "/clusters/NAME"}
     assert named - set(api.app.openapi()["paths"]) == {"/docs", "/openapi.json"}
 
 
@@ -112,7 +112,7 @@ def test_hand_built_responses_match_their_documented_schemas(
     api.post(NODES, node("n", cpu="1"))
     api.post(PODS, pod("p", cpu="1"))
     api.settle()
-    answer = api.client.get(f"{BOOK}/{path}").content
+    answer = api.client.get(f"{GANGER_V1}/{path}").content
     read = msgspec.json.encode(msgspec.json.decode(answer, type=described))
     assert msgspec.json.decode(read) == msgspec.json.decode(answer)
 

@@ -5,7 +5,7 @@ import pytest
 from ganger.api.bodies import MAX_BODY_BYTES, MAX_YAML_VALUES
 from ganger.store.errors import StoreLocked
 from support.objects.build import node, pod
-from support.running.api_world import BOOK, CORE, NODES, PODS, Api
+from support.running.api_world import CORE, GANGER_V1, NODES, PODS, Api
 
 _NO_ROUTE = "the server could not find the requested resource"
 _NO_METHOD = "the server does not allow this method on the requested resource"
@@ -23,7 +23,12 @@ _NO_METHOD = "the server does not allow this method on the requested resource"
         ),
         pytest.param("PATCH", PODS, (405, "MethodNotAllowed", _NO_METHOD), id="PATCH of a collection"),
         pytest.param("PUT", PODS, (405, "MethodNotAllowed", _NO_METHOD), id="PUT of a collection"),
-        pytest.param("POST", f"{BOOK}/queue", (405, "MethodNotAllowed", _NO_METHOD), id="POST to the book"),
+        pytest.param(
+            "POST",
+            f"{GANGER_V1}/queue",
+            (405, "MethodNotAllowed", _NO_METHOD),
+            id="POST to a read-only route",
+        ),
     ],
 )
 def test_unknown_route_returns_404_and_wrong_method_405(
@@ -33,7 +38,7 @@ def test_unknown_route_returns_404_and_wrong_method_405(
 
 
 def test_405_response_lists_valid_methods_in_the_allow_header(api: Api) -> None:
-    assert api.client.patch(f"{BOOK}/queue").headers["allow"] == "GET"
+    assert api.client.patch(f"{GANGER_V1}/queue").headers["allow"] == "GET"
 
 
 @pytest.mark.parametrize(
@@ -205,7 +210,7 @@ def test_new_cluster_is_created_by_posting_its_first_valid_object(api: Api) -> N
     assert api.refused("DELETE", f"{other}/p") == (404, "NotFound", 'clusters "team-a" not found')
     api.post(other, pod("p"))
     assert [item["metadata"]["name"] for item in api.get(other)["items"]] == ["p"]
-    assert api.get(f"/clusters/team-a{BOOK}/log/head")["position"] == 1
+    assert api.get(f"/clusters/team-a{GANGER_V1}/log/head")["position"] == 1
     assert api.get(PODS)["items"] == []
     assert api.get(f"/clusters/default{PODS}")["items"] == []
 
@@ -246,10 +251,10 @@ def test_unexpected_exception_returns_500_without_its_message(
     [
         pytest.param(f"{PODS}/%00", 404, id="a name"),
         pytest.param(f"{CORE}/namespaces/a%00/pods", 404, id="a namespace"),
-        pytest.param(f"{BOOK}/nodes/%00/history", 404, id="a history"),
-        pytest.param(f"{BOOK}/namespaces/%00/pods/x/why", 404, id="why"),
+        pytest.param(f"{GANGER_V1}/nodes/%00/history", 404, id="a history"),
+        pytest.param(f"{GANGER_V1}/namespaces/%00/pods/x/why", 404, id="why"),
         pytest.param(f"{CORE}/namespaces/default/events/%00.1", 404, id="an Event"),
-        pytest.param(f"{BOOK}/attempts?entity=Pod/%00", 400, id="an entity"),
+        pytest.param(f"{GANGER_V1}/attempts?entity=Pod/%00", 400, id="an entity"),
         pytest.param(
             f"{CORE}/namespaces/default/events?fieldSelector=involvedObject.name%3D%00", 400, id="a field"
         ),

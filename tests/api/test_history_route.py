@@ -6,10 +6,10 @@ from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.times import SECOND
 from ganger.worker.cycle_worker import Worker
 from support.objects.build import group, node, pod
-from support.running.api_world import BOOK, GROUPS, Api
+from support.running.api_world import GANGER_V1, GROUPS, Api
 from support.running.tokens import bearer, require_tokens
 
-HISTORY = f"{BOOK}/namespaces/default/podgroups/big/history"
+HISTORY = f"{GANGER_V1}/namespaces/default/podgroups/big/history"
 
 
 def _wait(api, seconds):
@@ -158,11 +158,11 @@ def test_a_tenant_gets_no_name_of_another_namespace(waited, tmp_path):
     waited.served.cluster.apply([pod("zzwaits", cpu="500", namespace="other"), pod("mine", cpu="500")])
     _wait(waited, 1)
     require_tokens(waited, tmp_path, ada={"namespaces": ["default"]}, root={"namespaces": ["*"]})
-    for url in (f"{BOOK}/nodes/n1/history?view=story", f"{BOOK}/why"):
+    for url in (f"{GANGER_V1}/nodes/n1/history?view=story", f"{GANGER_V1}/why"):
         assert "zz" in str(waited.get(url, **bearer("root")))
         assert "zz" not in str(waited.get(url, **bearer("ada")))
     assert "zz" not in str(waited.get(f"{HISTORY}?view=story", **bearer("ada")))
-    jobs = waited.get(f"{BOOK}/why", **bearer("ada"))
+    jobs = waited.get(f"{GANGER_V1}/why", **bearer("ada"))
     assert [each["job"]["name"] for each in jobs["items"]] == ["mine"]
     assert jobs["lacks"] == ["only the namespaces in which you may list Pods were asked"]
-    assert waited.refused("GET", f"{BOOK}/why?namespace=other", headers=bearer("ada"))[0] == 403
+    assert waited.refused("GET", f"{GANGER_V1}/why?namespace=other", headers=bearer("ada"))[0] == 403

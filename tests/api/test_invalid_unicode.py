@@ -5,7 +5,7 @@ import pytest
 from ganger.api.kubernetes.patches import JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH
 from ganger.api.protobuf import PROTOBUF
 from support.objects.build import pod
-from support.running.api_world import BOOK, CORE, PODS, Api
+from support.running.api_world import CORE, GANGER_V1, PODS, Api
 
 HALF = r"\ud800"
 
@@ -36,8 +36,8 @@ BODIES = [
     pytest.param(
         "DELETE", f"{PODS}/p", "application/json", f'{{"preconditions": {{"uid": "{HALF}"}}}}', id="options"
     ),
-    pytest.param("POST", f"{BOOK}/whatif", "application/json", f'{{"save": "{HALF}"}}', id="what if"),
-    pytest.param("PUT", f"{BOOK}/config", "application/json", f'{{"{HALF}": 1}}', id="configuration"),
+    pytest.param("POST", f"{GANGER_V1}/whatif", "application/json", f'{{"save": "{HALF}"}}', id="what if"),
+    pytest.param("PUT", f"{GANGER_V1}/config", "application/json", f'{{"{HALF}": 1}}', id="configuration"),
 ]
 
 

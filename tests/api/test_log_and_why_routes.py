@@ -7,9 +7,9 @@ import pytest
 
 from ganger.domain.log.hash_chain import GENESIS
 from support.objects.build import group, node, pod
-from support.running.api_world import BOOK, CORE, GROUPS, NODES, PODS, Api
+from support.running.api_world import CORE, GANGER_V1, GROUPS, NODES, PODS, Api
 
-GANG = f"{BOOK}/namespaces/default/podgroups/g"
+GANG = f"{GANGER_V1}/namespaces/default/podgroups/g"
 
 
 @pytest.fixture
@@ -34,13 +34,13 @@ def test_why_queue_and_history_track_gang_from_unschedulable_to_deleted(rejected
     why = api.get(f"{GANG}/why")
     assert (why["verdict"], why["lane"], why["attempts"]) == ("Unschedulable", "unschedulable", 1)
     assert why["summary"].startswith("minCount (2) cannot be satisfied: 1 scheduled, 0 remaining")
-    (waiter,) = api.get(f"{BOOK}/queue")["waiters"]
+    (waiter,) = api.get(f"{GANGER_V1}/queue")["waiters"]
     assert (waiter["entity"], waiter["lane"], waiter["pods"]) == ("PodGroup/default/g", "unschedulable", 2)
 
     api.post(NODES, node("n2", cpu="1"))
     api.settle()
     assert api.get(f"{GANG}/why")["verdict"] == "Scheduled"
-    assert api.get(f"{BOOK}/queue")["waiters"] == []
+    assert api.get(f"{GANGER_V1}/queue")["waiters"] == []
     assert [each["spec"]["nodeName"] for each in api.get(PODS)["items"]] == ["n1", "n2"]
 
     api.client.delete(f"{PODS}/a?gracePeriodSeconds=0")
@@ -56,7 +56,7 @@ def test_why_queue_and_history_track_gang_from_unschedulable_to_deleted(rejected
 
 def test_log_route_serves_stored_events_byte_for_byte(rejected: Api) -> None:
     stored = list(rejected.served.cluster.log.read())
-    reply = rejected.client.get(f"{BOOK}/log")
+    reply = rejected.client.get(f"{GANGER_V1}/log")
     for event in stored:
         assert b'{"hash":"%b","event":%b}' % (event.hash.hex().encode(), event.line) in reply.content
     assert [item["event"]["position"] for item in reply.json()["items"]] == [each.position for each in stored]
@@ -65,37 +65,37 @@ def test_log_route_serves_stored_events_byte_for_byte(rejected: Api) -> None:
 
 def test_hash_chain_can_be_verified_from_the_ndjson_log_response(rejected: Api) -> None:
     lines = rejected.client.get(
-        f"{BOOK}/log", headers={"Accept": "application/x-ndjson"}
+        f"{GANGER_V1}/log", headers={"Accept": "application/x-ndjson"}
     ).content.splitlines()
     before = GENESIS
     for line in lines:
         event = line[line.index(b'"event":') + len(b'"event":') : -1]
         before = hashlib.sha256(before + event).digest()
         assert json.loads(line)["hash"] == before.hex()
-    head = rejected.get(f"{BOOK}/log/head")
+    head = rejected.get(f"{GANGER_V1}/log/head")
     assert (head["position"], head["hash"]) == (len(lines), before.hex())
 
 
 def test_paginating_the_log_returns_every_event_once(rejected: Api) -> None:
-    whole = rejected.get(f"{BOOK}/log")["items"]
+    whole = rejected.get(f"{GANGER_V1}/log")["items"]
     found, after = [], 0
     while after is not None:
-        page = rejected.get(f"{BOOK}/log?after={after}&limit=2")
+        page = rejected.get(f"{GANGER_V1}/log?after={after}&limit=2")
         found += page["items"]
         after = page["next"]
     assert found == whole
 
 
 def test_log_entry_route_returns_one_event_with_position_and_time(rejected: Api) -> None:
-    entry = rejected.get(f"{BOOK}/log/1")
-    item = rejected.get(f"{BOOK}/log?limit=1")["items"][0]
+    entry = rejected.get(f"{GANGER_V1}/log/1")
+    item = rejected.get(f"{GANGER_V1}/log?limit=1")["items"][0]
     assert entry == {"position": 1, "time": "2026-01-01T00:00:00.000000Z"} | item
 
 
 def test_empty_log_has_genesis_head_no_events_and_no_pods(api: Api) -> None:
-    assert api.get(f"{BOOK}/log/head") == {"position": 0, "hash": GENESIS.hex(), "time": None}
-    assert api.get(f"{BOOK}/log") == {"items": [], "next": None}
-    assert api.get(f"{BOOK}/state")["objects"]["pods"] == []
+    assert api.get(f"{GANGER_V1}/log/head") == {"position": 0, "hash": GENESIS.hex(), "time": None}
+    assert api.get(f"{GANGER_V1}/log") == {"items": [], "next": None}
+    assert api.get(f"{GANGER_V1}/state")["objects"]["pods"] == []
 
 
 def test_paginating_a_history_returns_every_event_once_in_order(rejected: Api) -> None:
@@ -118,7 +118,7 @@ def test_history_is_filtered_by_since_until_after_and_limit(api: Api) -> None:
         assert api.client.put(f"{NODES}/n/status", json=node("n") | status).status_code == 200
 
     def positions(query: str) -> list[int]:
-        items = api.get(f"{BOOK}/nodes/n/history?{query}")["items"]
+        items = api.get(f"{GANGER_V1}/nodes/n/history?{query}")["items"]
         return [item["event"]["position"] for item in items]
 
     assert positions("") == [1, 2, 3]
@@ -147,7 +147,9 @@ def test_invalid_time_in_history_query_is_reported_by_parameter_name(rejected: A
 
 def test_every_ganger_route_rejects_an_unknown_query_parameter(api: Api) -> None:
     api.post(NODES, node("n"))
-    own = {path: each for path, each in api.app.openapi()["paths"].items() if path.startswith(f"{BOOK}/")}
+    own = {
+        path: each for path, each in api.app.openapi()["paths"].items() if path.startswith(f"{GANGER_V1}/")
+    }
     assert len(own) > 10
     for path, operations in own.items():
         filled = path.format(namespace="default", kind="podgroups", name="g", position="1")
@@ -155,13 +157,13 @@ def test_every_ganger_route_rejects_an_unknown_query_parameter(api: Api) -> None
             code, _, message = api.refused(method.upper(), f"{filled}?att=1")
             assert (code, message.partition(":")[0]) == (400, "att"), (method, path)
     takes = "att: unknown parameter: the parameters are at, wide"
-    assert api.refused("GET", f"{BOOK}/queue?att=1")[2] == takes
+    assert api.refused("GET", f"{GANGER_V1}/queue?att=1")[2] == takes
 
 
 @pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("kind", ["podgroups", "PodGroup", "pg", "podgroups.scheduling.k8s.io"])
 def test_why_route_accepts_kubectl_aliases_of_a_kind(rejected: Api, kind: str) -> None:
-    assert rejected.get(f"{BOOK}/namespaces/default/{kind}/g/why")["object"]["kind"] == "PodGroup"
+    assert rejected.get(f"{GANGER_V1}/namespaces/default/{kind}/g/why")["object"]["kind"] == "PodGroup"
 
 
 @pytest.mark.sampled(every=2)
@@ -188,7 +190,7 @@ def test_why_answers_for_a_past_position_and_adds_detail_per_level(rejected: Api
     ]
     assert full["placements"] == []
     assert rejected.get(f"{GANG}/why?at=3&level=3")["verdict"] == "Gated"
-    assert rejected.get(f"{BOOK}/nodes/n1/why")["object"]["name"] == "n1"
+    assert rejected.get(f"{GANGER_V1}/nodes/n1/why")["object"]["name"] == "n1"
 
 
 def test_why_lists_remedies_unless_the_deadline_is_zero(rejected: Api) -> None:
@@ -206,7 +208,7 @@ def test_attempts_route_lists_newest_first_with_filters_and_paging(rejected: Api
     api.post(PODS, pod("single", cpu="1"))
     api.post(NODES, node("n2", cpu="2"))
     api.settle()
-    attempts = api.get(f"{BOOK}/attempts")
+    attempts = api.get(f"{GANGER_V1}/attempts")
     told = [
         (each["event"]["payload"]["entity"], each["event"]["payload"]["outcome"])
         for each in attempts["items"]
@@ -217,24 +219,24 @@ def test_attempts_route_lists_newest_first_with_filters_and_paging(rejected: Api
     assert _types(attempts) == ["GroupAttempted"] * len(told)
 
     def entities(query: str) -> list[tuple[str, str]]:
-        items = api.get(f"{BOOK}/attempts?{query}")["items"]
+        items = api.get(f"{GANGER_V1}/attempts?{query}")["items"]
         return [(each["event"]["payload"]["entity"], each["event"]["payload"]["outcome"]) for each in items]
 
     assert entities("outcome=scheduled") == [each for each in told if each[1] == "scheduled"]
     assert entities("entity=pg/g") == [each for each in told if each[0] == "PodGroup/default/g"]
     assert entities("entity=Pod/default/single") == [each for each in told if each[0] == "Pod/default/single"]
     assert entities(f"after={positions[-1]}") == told[:-1]
-    first = api.get(f"{BOOK}/attempts?limit=1")
+    first = api.get(f"{GANGER_V1}/attempts?limit=1")
     assert first["items"] == attempts["items"][:1]
-    assert api.get(f"{BOOK}/attempts?before={first['next']}")["items"] == attempts["items"][1:]
+    assert api.get(f"{GANGER_V1}/attempts?before={first['next']}")["items"] == attempts["items"][1:]
 
 
 def test_single_attempt_route_includes_the_bindings_it_decided(rejected: Api) -> None:
     api = rejected
     api.post(NODES, node("n2", cpu="1"))
     api.settle()
-    newest = api.get(f"{BOOK}/attempts?limit=1")["items"][0]
-    decision = api.get(f"{BOOK}/attempts/{newest['event']['position']}")
+    newest = api.get(f"{GANGER_V1}/attempts?limit=1")["items"][0]
+    decision = api.get(f"{GANGER_V1}/attempts/{newest['event']['position']}")
     assert decision["attempt"] == newest
     assert _types({"items": decision["decided"]}) == ["PodBound", "PodBound"]
     assert decision["findings"] is None
@@ -247,24 +249,24 @@ def test_repeated_attempt_refers_to_the_first_attempt_for_its_findings(api: Api)
     api.post(NODES, node("n2", cpu="2"))
     api.client.delete(f"{NODES}/n2")
     api.settle()
-    newest, *_, first = api.get(f"{BOOK}/attempts")["items"]
+    newest, *_, first = api.get(f"{GANGER_V1}/attempts")["items"]
     repeated = newest["event"]["payload"].get("sameAs")
-    decision = api.get(f"{BOOK}/attempts/{newest['event']['position']}")
+    decision = api.get(f"{GANGER_V1}/attempts/{newest['event']['position']}")
     assert decision["findings"] == (first if repeated else None)
 
 
 def test_state_route_matches_object_lists_queue_and_log_head(rejected: Api) -> None:
     api = rejected
-    state = api.get(f"{BOOK}/state")
+    state = api.get(f"{GANGER_V1}/state")
     assert state["objects"]["pods"] == api.get(PODS)["items"]
     assert state["objects"]["podgroups.scheduling.k8s.io"] == api.get(GROUPS)["items"]
-    assert state["queue"]["waiters"] == api.get(f"{BOOK}/queue")["waiters"]
-    head = api.get(f"{BOOK}/log/head")
+    assert state["queue"]["waiters"] == api.get(f"{GANGER_V1}/queue")["waiters"]
+    head = api.get(f"{GANGER_V1}/log/head")
     assert (state["position"], state["hash"]) == (head["position"], head["hash"])
-    before = api.get(f"{BOOK}/state?at=3")
+    before = api.get(f"{GANGER_V1}/state?at=3")
     assert [each["metadata"]["name"] for each in before["objects"]["pods"]] == ["a"]
     assert before["objects"]["pods"] == api.get(f"{CORE}/pods?at=3")["items"]
-    assert before["queue"] == api.get(f"{BOOK}/queue?at=3")
+    assert before["queue"] == api.get(f"{GANGER_V1}/queue?at=3")
 
 
 @pytest.mark.sampled(every=3)
@@ -273,39 +275,43 @@ def test_state_route_matches_object_lists_queue_and_log_head(rejected: Api) -> N
     [
         pytest.param(f"{GANG}/history", (404, "NotFound"), id="history of what never was"),
         pytest.param(f"{GANG}/why", (404, "NotFound"), id="why of what never was"),
-        pytest.param(f"{BOOK}/namespaces/default/jobs/g/why", (404, "NotFound"), id="unknown kind"),
-        pytest.param(f"{BOOK}/namespaces/default/nodes/n/why", (404, "NotFound"), id="no namespace there"),
-        pytest.param(f"{BOOK}/pods/p/history", (404, "NotFound"), id="in a namespace only"),
+        pytest.param(f"{GANGER_V1}/namespaces/default/jobs/g/why", (404, "NotFound"), id="unknown kind"),
+        pytest.param(
+            f"{GANGER_V1}/namespaces/default/nodes/n/why", (404, "NotFound"), id="no namespace there"
+        ),
+        pytest.param(f"{GANGER_V1}/pods/p/history", (404, "NotFound"), id="in a namespace only"),
         pytest.param(f"{GANG}/why?level=4", (400, "BadRequest"), id="a level that is not there"),
         pytest.param(f"{GANG}/why?at=7", (410, "Expired"), id="why in the future"),
         pytest.param(f"{GANG}/why?at=x", (400, "BadRequest"), id="no moment"),
         pytest.param(f"{GANG}/history?since=x", (400, "BadRequest"), id="since no moment"),
         pytest.param(f"{GANG}/history?limit=0", (400, "BadRequest"), id="no page"),
-        pytest.param(f"{BOOK}/queue?at=7", (410, "Expired"), id="queue in the future"),
-        pytest.param(f"{BOOK}/state?at=7", (410, "Expired"), id="state in the future"),
-        pytest.param(f"{BOOK}/log/7", (410, "Expired"), id="event of the future"),
-        pytest.param(f"{BOOK}/log/{2**70}", (410, "Expired"), id="event of a future that no log reaches"),
-        pytest.param(f"{BOOK}/attempts/{2**70}", (404, "NotFound"), id="attempt that no log reaches"),
-        pytest.param(f"{BOOK}/log/-1", (400, "BadRequest"), id="event before the beginning"),
-        pytest.param(f"{BOOK}/log/{-(2**70)}", (400, "BadRequest"), id="event far before the beginning"),
-        pytest.param(f"{BOOK}/attempts/-1", (400, "BadRequest"), id="attempt before the beginning"),
-        pytest.param(f"{BOOK}/log/x", (400, "BadRequest"), id="position that is none"),
-        pytest.param(f"{BOOK}/log?after=-1", (400, "BadRequest"), id="before the beginning"),
-        pytest.param(f"{BOOK}/log?limit=10001", (400, "BadRequest"), id="too large a page"),
+        pytest.param(f"{GANGER_V1}/queue?at=7", (410, "Expired"), id="queue in the future"),
+        pytest.param(f"{GANGER_V1}/state?at=7", (410, "Expired"), id="state in the future"),
+        pytest.param(f"{GANGER_V1}/log/7", (410, "Expired"), id="event of the future"),
+        pytest.param(
+            f"{GANGER_V1}/log/{2**70}", (410, "Expired"), id="event of a future that no log reaches"
+        ),
+        pytest.param(f"{GANGER_V1}/attempts/{2**70}", (404, "NotFound"), id="attempt that no log reaches"),
+        pytest.param(f"{GANGER_V1}/log/-1", (400, "BadRequest"), id="event before the beginning"),
+        pytest.param(f"{GANGER_V1}/log/{-(2**70)}", (400, "BadRequest"), id="event far before the beginning"),
+        pytest.param(f"{GANGER_V1}/attempts/-1", (400, "BadRequest"), id="attempt before the beginning"),
+        pytest.param(f"{GANGER_V1}/log/x", (400, "BadRequest"), id="position that is none"),
+        pytest.param(f"{GANGER_V1}/log?after=-1", (400, "BadRequest"), id="before the beginning"),
+        pytest.param(f"{GANGER_V1}/log?limit=10001", (400, "BadRequest"), id="too large a page"),
         *(
             pytest.param(f"{path}?after={position}", (410, "Expired"), id=f"{what} after {position}")
             for what, path in {
-                "log": f"{BOOK}/log",
-                "attempts": f"{BOOK}/attempts",
-                "history": f"{BOOK}/nodes/n/history",
+                "log": f"{GANGER_V1}/log",
+                "attempts": f"{GANGER_V1}/attempts",
+                "history": f"{GANGER_V1}/nodes/n/history",
             }.items()
             for position in (1, 2**70)
         ),
         pytest.param(f"{GANG}/history?at=1&until=1", (400, "BadRequest"), id="an end twice"),
-        pytest.param(f"{BOOK}/attempts/1", (404, "NotFound"), id="no attempt there"),
-        pytest.param(f"{BOOK}/attempts?outcome=lost", (400, "BadRequest"), id="outcome that is none"),
-        pytest.param(f"{BOOK}/attempts?entity=pg/a/b/c", (400, "BadRequest"), id="entity that is none"),
-        pytest.param(f"{BOOK}/attempts?entity=job/a", (404, "NotFound"), id="entity of an unknown kind"),
+        pytest.param(f"{GANGER_V1}/attempts/1", (404, "NotFound"), id="no attempt there"),
+        pytest.param(f"{GANGER_V1}/attempts?outcome=lost", (400, "BadRequest"), id="outcome that is none"),
+        pytest.param(f"{GANGER_V1}/attempts?entity=pg/a/b/c", (400, "BadRequest"), id="entity that is none"),
+        pytest.param(f"{GANGER_V1}/attempts?entity=job/a", (404, "NotFound"), id="entity of an unknown kind"),
     ],
 )
 def test_routes_reject_unknown_objects_bad_parameters_and_future_positions(
@@ -315,7 +321,7 @@ def test_routes_reject_unknown_objects_bad_parameters_and_future_positions(
 
 
 def test_replay_route_verifies_the_log_and_reports_no_divergence(rejected: Api) -> None:
-    told = rejected.client.post(f"{BOOK}/replay").json()
-    head = rejected.get(f"{BOOK}/log/head")
+    told = rejected.client.post(f"{GANGER_V1}/replay").json()
+    head = rejected.get(f"{GANGER_V1}/log/head")
     assert (told["same"], told["attempts"], told["divergence"]) == (True, 1, None)
     assert (told["events"], told["headHash"]) == (head["position"], head["hash"])

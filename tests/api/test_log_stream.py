@@ -16,7 +16,7 @@ from ganger.store.files.importing import import_log
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 from support.objects.build import group, node, pod
-from support.running.api_world import BOOK, NODES, Api
+from support.running.api_world import GANGER_V1, NODES, Api
 from support.stores.postgres import Postgres
 from support.stores.waiting import wait_for
 
@@ -73,9 +73,9 @@ def test_stream_filtered_by_subjects_sends_each_matching_event_once(
 
 def test_log_route_filters_by_subject_and_rejects_a_malformed_one(api: Api) -> None:
     api.post(NODES, *map(node, "abcd"))
-    page = api.get(f"{BOOK}/log?subject=node/d&subject=no/b&limit=1")
+    page = api.get(f"{GANGER_V1}/log?subject=node/d&subject=no/b&limit=1")
     assert ([each["event"]["position"] for each in page["items"]], page["next"]) == ([2], 2)
-    assert api.refused("GET", f"{BOOK}/log?subject=node")[2].startswith('subject: Invalid value: "node"')
+    assert api.refused("GET", f"{GANGER_V1}/log?subject=node")[2].startswith('subject: Invalid value: "node"')
 
 
 @pytest.mark.parametrize("subjects", [(), ("Pod/default/a", "PodGroup/default/g", "Node/y")])
@@ -89,14 +89,14 @@ def test_log_pages_filtered_by_type_have_each_matching_event_once(
         api_on_both.served.cluster.apply([each])
     wanted = [
         each
-        for each in api_on_both.get(f"{BOOK}/log")["items"]
+        for each in api_on_both.get(f"{GANGER_V1}/log")["items"]
         if each["event"]["type"] in types and (not subjects or set(subjects) & set(each["event"]["subjects"]))
     ]
     query = urlencode({"type": types, "subject": subjects}, doseq=True)
     for limit in (1, 2, 100):
-        pages = [api_on_both.get(f"{BOOK}/log?{query}&limit={limit}")]
+        pages = [api_on_both.get(f"{GANGER_V1}/log?{query}&limit={limit}")]
         while pages[-1]["next"] is not None:
-            pages.append(api_on_both.get(f"{BOOK}/log?{query}&limit={limit}&after={pages[-1]['next']}"))
+            pages.append(api_on_both.get(f"{GANGER_V1}/log?{query}&limit={limit}&after={pages[-1]['next']}"))
         full = [wanted[first : first + limit] for first in range(0, len(wanted), limit)]
         assert [page["items"] for page in pages] == (full or [[]])
 
@@ -118,7 +118,7 @@ def test_stream_filtered_by_type_sends_only_events_of_that_type(api: Api) -> Non
 
 def test_unknown_event_type_returns_400_listing_the_valid_types(api: Api) -> None:
     api.post(NODES, node("a"))
-    code, _, message = api.refused("GET", f"{BOOK}/log?type=NodeAdded&type=PodBund")
+    code, _, message = api.refused("GET", f"{GANGER_V1}/log?type=NodeAdded&type=PodBund")
     assert code == 400
     assert message.startswith('type: Invalid value: "PodBund": must be one of ')
     assert "PodBound" in message
@@ -187,7 +187,7 @@ def test_stream_frame_has_the_stored_event_bytes_and_hash(api: Api) -> None:
 
 def test_non_numeric_last_event_id_returns_400(api: Api) -> None:
     headers = {"Accept": "text/event-stream", "Last-Event-ID": "x"}
-    assert api.refused("GET", f"{BOOK}/log", headers=headers) == (
+    assert api.refused("GET", f"{GANGER_V1}/log", headers=headers) == (
         400,
         "BadRequest",
         'Last-Event-ID: Invalid value: "x": must be a position of the event log',
@@ -204,7 +204,7 @@ def test_stream_from_a_future_position_returns_410(
     """Such a position comes from another log, whose next events differ."""
     api.post(NODES, node("n"))
     accept = {"Accept": "text/event-stream"}
-    refused = api.refused("GET", f"{BOOK}/log{query}", headers=accept | headers)
+    refused = api.refused("GET", f"{GANGER_V1}/log{query}", headers=accept | headers)
     assert refused == (410, "Expired", f"{field} 2 is in the future: the log ends at 1")
 
 
@@ -220,8 +220,8 @@ def test_imported_partial_log_is_served_from_its_first_position(api: Api) -> Non
         async with asyncio.timeout(9):
             return await anext(stream_sse_events(served.cluster.log, served.tail, 0))
 
-    page = api.get(f"/clusters/w{BOOK}/log?limit=1")
-    rest = api.get(f"/clusters/w{BOOK}/log?after={page['next']}")
+    page = api.get(f"/clusters/w{GANGER_V1}/log?limit=1")
+    rest = api.get(f"/clusters/w{GANGER_V1}/log?after={page['next']}")
     told = [item["event"]["position"] for item in page["items"] + rest["items"]]
     assert (told, rest["next"]) == ([5, 6], None)
     assert asyncio.run(first()).startswith(b"id: 5\n")

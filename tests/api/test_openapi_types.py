@@ -23,12 +23,12 @@ from ganger.domain.log.upcasters import draft_event
 from support.objects.build import VIRTUAL_START_US
 from support.objects.two_tenants import simulate
 from support.paths import REPO, TESTS
-from support.running.api_world import BOOK, Api
+from support.running.api_world import GANGER_V1, Api
 from support.running.tokens import bearer, require_tokens
 
 Json = dict[str, Any]
 
-TRAIN = f"{BOOK}/namespaces/default/podgroups/train"
+TRAIN = f"{GANGER_V1}/namespaces/default/podgroups/train"
 RELEASED = json.loads((TESTS / "api" / "openapi_names_85183abc.json").read_text())
 """The operation ids and the names of the schemas in `/openapi.json` of that release."""
 
@@ -64,7 +64,7 @@ def _refuse_train(api: Api) -> None:
 def _logged(api: Api, drafts: list[Draft]) -> list[Json]:
     """The items that the log's route sends for `drafts`."""
     api.served.cluster.log.append(drafts, at=VIRTUAL_START_US)
-    return api.get(f"{BOOK}/log?limit={len(drafts)}")["items"]
+    return api.get(f"{GANGER_V1}/log?limit={len(drafts)}")["items"]
 
 
 def _example(of: info.Type, *, is_full: bool) -> Any:
@@ -124,7 +124,7 @@ def test_events_redacted_for_a_tenant_validate_against_the_schema(
 ) -> None:
     require_tokens(api, tmp_path, ada={"namespaces": ["default"]}, root={"namespaces": ["*"]})
     simulate(api)
-    items = api.get(f"{BOOK}/log?limit=1000", **bearer("ada"))["items"]
+    items = api.get(f"{GANGER_V1}/log?limit=1000", **bearer("ada"))["items"]
     attempts = [each["event"]["payload"] for each in items if each["event"]["type"] == "GroupAttempted"]
     assert {bool(each) for each in attempts} == {True, False}
     assert _event_errors(document, items) == []
@@ -151,9 +151,9 @@ def test_history_why_and_report_responses_validate_against_schemas(api: Api, doc
         f"{TRAIN}/history?view=story": "StoryPage",
         f"{TRAIN}/why?level=0": "Brief",
         f"{TRAIN}/why?level=3": "Explanation",
-        f"{BOOK}/why": "UnstartedJobs",
-        f"{BOOK}/report?by=job": "Report",
-        f"{BOOK}/log/1": "Entry",
+        f"{GANGER_V1}/why": "UnstartedJobs",
+        f"{GANGER_V1}/report?by=job": "Report",
+        f"{GANGER_V1}/log/1": "Entry",
     }
     assert [
         fault for path, name in answers.items() for fault in _schema_errors(document, name, api.get(path))
@@ -161,7 +161,7 @@ def test_history_why_and_report_responses_validate_against_schemas(api: Api, doc
 
 
 def test_gpu_policy_config_response_validates_against_the_schema(api: Api, document: Json) -> None:
-    sent = api.client.put(f"{BOOK}/config", json={"ganger": {"policy": "gpu"}}).json()
+    sent = api.client.put(f"{GANGER_V1}/config", json={"ganger": {"policy": "gpu"}}).json()
     assert _schema_errors(document, "Configuration", sent) == []
 
 

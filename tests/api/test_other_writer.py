@@ -6,7 +6,7 @@ from ganger.store.engine import Store
 from ganger.worker.cluster import Cluster
 from support.objects.build import group, node, pod
 from support.running.advising import Advising, refused
-from support.running.api_world import BOOK, Api
+from support.running.api_world import GANGER_V1, Api
 
 PAGES = ("", "/decisions", "/pods", "/find?object=late", "/namespaces/default/podgroups/late", "/nodes/late")
 
@@ -16,13 +16,13 @@ def _urls(api: Api) -> list[str]:
     values = {"namespace": "default", "name": "late", "position": 1, "group": "policy", "version": "v1"}
     return [
         *(f"/ui{page}" for page in PAGES),
-        f"{BOOK}/diff?from=1",
-        f"{BOOK}/timeline?object=PodGroup/default/late",
-        f"{BOOK}/namespaces/default/pods/late/why?at={api.served.cluster.log.head().position}",
+        f"{GANGER_V1}/diff?from=1",
+        f"{GANGER_V1}/timeline?object=PodGroup/default/late",
+        f"{GANGER_V1}/namespaces/default/pods/late/why?at={api.served.cluster.log.head().position}",
         *(
             route.format(kind="pods" if "{namespace}" in route else "nodes", **values)
             for route, operations in api.app.openapi()["paths"].items()
-            if "get" in operations and route.startswith(("/api", BOOK))
+            if "get" in operations and route.startswith(("/api", GANGER_V1))
         ),
     ]
 

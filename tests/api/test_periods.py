@@ -7,7 +7,7 @@ import pytest
 
 from ganger.domain.kube.times import SECOND
 from support.objects.build import node, pod
-from support.running.api_world import BOOK, NODES, PODS, Api
+from support.running.api_world import GANGER_V1, NODES, PODS, Api
 
 ROUTES = ["diff", "timeline", "report", "export", "nodes/n1/history"]
 
@@ -25,21 +25,21 @@ def hourly(api: Api) -> Api:
 
 @pytest.mark.parametrize("route", ROUTES)
 def test_since_and_until_accept_a_duration_with_or_without_minus(hourly: Api, route: str) -> None:
-    answer = hourly.client.get(f"{BOOK}/{route}?since=2.5h&until=30m")
+    answer = hourly.client.get(f"{GANGER_V1}/{route}?since=2.5h&until=30m")
     assert answer.status_code == 200
-    assert answer.text == hourly.client.get(f"{BOOK}/{route}?since=-150m&until=-30m").text
+    assert answer.text == hourly.client.get(f"{GANGER_V1}/{route}?since=-150m&until=-30m").text
 
 
 @pytest.mark.parametrize("route", [*ROUTES, "disagreements"])
 def test_invalid_until_returns_400_naming_the_parameter_and_format(hourly: Api, route: str) -> None:
-    code, _, said = hourly.refused("GET", f"{BOOK}/{route}?since=2h&until=2x")
+    code, _, said = hourly.refused("GET", f"{GANGER_V1}/{route}?since=2h&until=2x")
     assert code == 400
     assert said.startswith('until: Invalid value: "2x": must be a position')
 
 
 @pytest.mark.parametrize("route", ["diff", "timeline"])
 def test_from_and_to_are_aliases_of_since_and_until(hourly: Api, route: str) -> None:
-    path = f"{BOOK}/{route}"
+    path = f"{GANGER_V1}/{route}"
     assert hourly.get(f"{path}?from=-150m&to=90m") == hourly.get(f"{path}?since=150m&until=90m")
     assert hourly.get(f"{path}?since=150m") != hourly.get(f"{path}?since=150m&until=90m")
     said = hourly.refused("GET", f"{path}?since=2h&from=3h")[2]
@@ -47,7 +47,7 @@ def test_from_and_to_are_aliases_of_since_and_until(hourly: Api, route: str) -> 
 
 
 def test_diff_route_requires_the_since_parameter(hourly: Api) -> None:
-    assert hourly.refused("GET", f"{BOOK}/diff")[2] == "since: Required value (its other name is from)"
+    assert hourly.refused("GET", f"{GANGER_V1}/diff")[2] == "since: Required value (its other name is from)"
 
 
 def test_the_chart_of_a_page_takes_since_and_until(hourly: Api) -> None:

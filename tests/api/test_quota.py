@@ -13,7 +13,7 @@ from ganger.sources.reading.files import ReadTally, open_file_source
 from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.why.story.excerpt import Excerpt
 from support.pages.html_pages import Page
-from support.running.api_world import BOOK
+from support.running.api_world import GANGER_V1
 from support.running.observed import added
 from support.running.tokens import bearer, require_tokens
 from support.suite.rounds import sample
@@ -64,7 +64,7 @@ def _split_tenants(objects):
 @pytest.mark.parametrize("moment", ["after", "after-v1beta1"])
 def test_quota_route_and_page_show_usage_borrowing_and_jobs_per_queue(api, tmp_path, moment):
     _load_changes(api, tmp_path, added(*_objects("lent-no-reclaim", moment)))
-    answer = api.get(f"{BOOK}/quota")
+    answer = api.get(f"{GANGER_V1}/quota")
     assert list(_gpus(answer).items()) == [
         ("n04-org", "16 16 16 0 0 8"),
         ("n04-a", "8 16 0 0 8 8"),
@@ -73,8 +73,8 @@ def test_quota_route_and_page_show_usage_borrowing_and_jobs_per_queue(api, tmp_p
     _, lender, borrower = answer["queues"]
     assert [each["job"] for each in lender["waiters"]] == ["Job/n04/train"]
     assert [each["job"] for each in borrower["holders"]] == ["Job/n04/old"]
-    assert list(_gpus(api.get(f"{BOOK}/quota?queue=n04-b"))) == ["n04-org", "n04-b"]
-    assert api.client.get(f"{BOOK}/quota?queue=other").status_code == 404
+    assert list(_gpus(api.get(f"{GANGER_V1}/quota?queue=n04-b"))) == ["n04-org", "n04-b"]
+    assert api.client.get(f"{GANGER_V1}/quota?queue=other").status_code == 404
     assert 'href="/ui/quota"' in api.client.get("/ui").text
     bars = re.findall(r'<svg role="img" aria-label="([^"]*)"', api.client.get("/ui/quota").text)
     assert bars[::2] == ["100% used", "100% lent", "50% used, 50% borrowed"]
@@ -90,7 +90,7 @@ def test_used_and_borrowed_quota_match_the_cluster_queue_status(api, tmp_path, c
     _load_changes(api, tmp_path, added(*objects))
     found = {
         (queue["name"], each["flavor"], each["resource"]): (each["used"], each["borrowed"])
-        for queue in api.get(f"{BOOK}/quota")["queues"]
+        for queue in api.get(f"{GANGER_V1}/quota")["queues"]
         for each in queue["figures"]
     }
     counted = {
@@ -106,7 +106,7 @@ def test_used_and_borrowed_quota_match_the_cluster_queue_status(api, tmp_path, c
 
 def test_simulated_cluster_has_a_no_queues_note_and_no_quota_link(api):
     api.served.cluster.apply([{"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n1"}}])
-    assert api.get(f"{BOOK}/quota")["notes"] == [
+    assert api.get(f"{GANGER_V1}/quota")["notes"] == [
         "This cluster is simulated, so it has no queues of Kueue, Volcano or KAI."
     ]
     assert "/ui/quota" not in api.client.get("/ui").text
@@ -125,7 +125,7 @@ def test_quota_notes_name_the_kueue_kinds_that_were_not_read(api, tmp_path, left
     _load_changes(
         api, tmp_path, added(*(one for one in _objects("lent-no-reclaim") if one["kind"] not in left_out))
     )
-    answer = api.get(f"{BOOK}/quota")
+    answer = api.get(f"{GANGER_V1}/quota")
     assert note in " ".join(answer["notes"])
     assert _gpus(answer).get("n04-a") == figures
 
@@ -141,7 +141,7 @@ def test_cohorts_with_a_parent_cycle_get_a_note_and_no_quota_numbers(api, tmp_pa
         for name, parent in (("n04-org", "top"), ("top", "n04-org"))
     ]
     _load_changes(api, tmp_path, added(*_objects("lent-no-reclaim"), *cohorts))
-    answer = api.get(f"{BOOK}/quota")
+    answer = api.get(f"{GANGER_V1}/quota")
     assert answer["notes"] == [
         "A cycle of parentName has cohort n04-org and top. There are no figures below it."
     ]
@@ -154,7 +154,7 @@ def test_deleted_jobs_preemption_and_earlier_quota_use_remain_queryable(api, tmp
     jobs = [each for each in after if each["kind"] in ("Job", "Workload")]
     changes = [{"type": change, "object": each} for change in ("MODIFIED", "DELETED") for each in jobs]
     _load_changes(api, tmp_path, [*added(*before), *changes])
-    history = f"{BOOK}/namespaces/n41/jobs/old/history"
+    history = f"{GANGER_V1}/namespaces/n41/jobs/old/history"
     for told, bookkeeping in (
         (
             [each.summary for each in Excerpt(api.served.cluster, Ref("Job", "n41", "old")).entries()],
@@ -172,7 +172,7 @@ def test_deleted_jobs_preemption_and_earlier_quota_use_remain_queryable(api, tmp
         ]
     story = api.get(f"{history}?view=story")["items"]
     earlier = next(each["position"] for each in story if "preempted by" in each["text"]) - 1
-    holders = [api.get(f"{BOOK}/quota{at}")["queues"][0]["holders"] for at in (f"?at={earlier}", "")]
+    holders = [api.get(f"{GANGER_V1}/quota{at}")["queues"][0]["holders"] for at in (f"?at={earlier}", "")]
     assert [[each["job"] for each in found] for found in holders] == [["Job/n41/older", "Job/n41/old"], []]
 
 
@@ -187,10 +187,12 @@ def test_tenant_sees_only_its_own_queues_and_their_cohorts(api, tmp_path):
         if (each["metadata"].get("namespace"), each["metadata"]["name"]) != (home, "b")
     ]
     _load_changes(api, tmp_path, added(*own))
-    whole = _gpus(api.get(f"{BOOK}/quota", **ADMIN))
-    assert _gpus(api.get(f"{BOOK}/quota", **READER)) == {name: whole[name] for name in ("n04-org", "n04-a")}
-    assert api.client.get(f"{BOOK}/quota?queue=n04-b", headers=READER).status_code == 404
-    nothing = api.get(f"{BOOK}/quota", **bearer("bob"))
+    whole = _gpus(api.get(f"{GANGER_V1}/quota", **ADMIN))
+    assert _gpus(api.get(f"{GANGER_V1}/quota", **READER)) == {
+        name: whole[name] for name in ("n04-org", "n04-a")
+    }
+    assert api.client.get(f"{GANGER_V1}/quota?queue=n04-b", headers=READER).status_code == 404
+    nothing = api.get(f"{GANGER_V1}/quota", **bearer("bob"))
     assert nothing["queues"] == []
     assert "in your namespaces" in nothing["notes"][0]
 
@@ -199,7 +201,7 @@ def test_a_tenant_does_not_learn_which_job_has_preempted_its_own(api, tmp_path):
     _, objects = _split_tenants(_objects("preempts-newest"))
     require_tokens(api, tmp_path, ada={"namespaces": ["zzteam"]}, root={"namespaces": ["*"]})
     _load_changes(api, tmp_path, added(*objects))
-    history = f"{BOOK}/namespaces/zzteam/jobs/zzold/history"
+    history = f"{GANGER_V1}/namespaces/zzteam/jobs/zzold/history"
     assert "preempted by Job n41/train" in api.client.get(f"{history}?view=story", headers=ADMIN).text
     story, events = (api.client.get(history + view, headers=READER).text for view in ("?view=story", ""))
     assert "preempted by a Job in another namespace" in story
@@ -221,13 +223,19 @@ def test_tenant_gets_quota_numbers_and_causes_but_no_foreign_job_names(api, tmp_
     _load_changes(api, tmp_path, added(*objects))
     kind, name = json.loads((NAMED / case / "truth.json").read_text())["probe"].split("/")
     job = f"/namespaces/{home}/{kind}s/{name}"
-    for url in (f"{BOOK}/quota", "/ui/quota", f"{BOOK}{job}/why", f"{BOOK}{job}/history", f"/ui{job}"):
+    for url in (
+        f"{GANGER_V1}/quota",
+        "/ui/quota",
+        f"{GANGER_V1}{job}/why",
+        f"{GANGER_V1}{job}/history",
+        f"/ui{job}",
+    ):
         reply = api.client.get(url, headers=READER)
         assert reply.status_code == 200, (url, reply.text)
         assert not re.findall(r".{,80}zz[a-z]+", reply.text), url
-    whole, shown = (api.get(f"{BOOK}/quota", **user) for user in (ADMIN, READER))
+    whole, shown = (api.get(f"{GANGER_V1}/quota", **user) for user in (ADMIN, READER))
     assert "zzold" in json.dumps(whole)
     assert [each["figures"] for each in shown["queues"]] == [each["figures"] for each in whole["queues"]]
-    whole, shown = (api.get(f"{BOOK}{job}/why", **user)["findings"] for user in (ADMIN, READER))
+    whole, shown = (api.get(f"{GANGER_V1}{job}/why", **user)["findings"] for user in (ADMIN, READER))
     assert [each["code"] for each in shown] == [each["code"] for each in whole]
     assert not [each["text"] for each in shown if "(hidden)" in each["text"]]

@@ -9,7 +9,7 @@ from ganger.store.log import EventLog
 from ganger.worker.cycle_worker import Worker
 from support.objects.build import node, pod
 from support.running.advising import Advising
-from support.running.api_world import BOOK, PODS, Api
+from support.running.api_world import GANGER_V1, PODS, Api
 from support.running.record_writing import NODE, listed_pod, seen, writer_of
 
 POD = listed_pod("default/p")
@@ -54,7 +54,7 @@ def test_pages_and_queue_route_warn_of_a_recording_gap(api: Api) -> None:
     record.see(node("n1"))
     record.writer.write((), {}, [NotWatched(cause="stopped", kinds=("pods",), since=record.clock.now())])
     api.served.cluster.refresh()
-    for path in ("/ui", "/ui/pods", "/ui/decisions", "/ui/namespaces/default/pods/p", f"{BOOK}/queue"):
+    for path in ("/ui", "/ui/pods", "/ui/decisions", "/ui/namespaces/default/pods/p", f"{GANGER_V1}/queue"):
         for at, times in ((before, 0), (record.cluster.position, 1)):
             text = api.client.get(path, params={"at": at}).raise_for_status().text
             assert text.count("the recorder did not run") == times, path

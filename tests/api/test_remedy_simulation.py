@@ -16,7 +16,7 @@ from ganger.why.remedies import job_search
 from ganger.worker.cycle_worker import Worker
 from support.objects.build import group, node, pod
 from support.pages.html_pages import Page
-from support.running.api_world import BOOK, GROUPS, NODES, PODS, Api
+from support.running.api_world import GANGER_V1, GROUPS, NODES, PODS, Api
 
 CLUSTERS = Path(__file__).parents[2] / "examples" / "clusters"
 GANG = "/namespaces/default/podgroups/train"
@@ -45,7 +45,7 @@ def _whatif_pages(api: Api, path: str) -> dict[str, str]:
 
 def test_whatif_route_compares_outcomes_with_and_without_the_remedy(api: Api, at: int) -> None:
     head = api.served.cluster.log.head()
-    tried = api.get(f"{BOOK}{GANG}/whatif?at={at}&change=raisePriority")
+    tried = api.get(f"{GANGER_V1}{GANG}/whatif?at={at}&change=raisePriority")
     assert tried["change"]["change"].endswith("(preempts PodGroup first)")
     assert [tried[each]["afterUs"] / SECOND for each in ("startWithout", "startWith")] == [9000, 30]
     (loses,), (gains,) = tried["losses"], tried["gains"]
@@ -71,7 +71,7 @@ def test_wait_remedy_has_no_whatif_link_and_changes_nothing(api: Api, at: int) -
     assert "wait for the end of PodGroup first" in page.text
     assert not any("waitForJobs" in link for link in page.links)
     path = f"{GANG}/whatif?at={at}&change=waitForJobs"
-    tried = api.get(f"{BOOK}{path}")
+    tried = api.get(f"{GANGER_V1}{path}")
     assert (tried["delete"], tried["losses"], tried["startWith"]) == ([], [], tried["startWithout"])
     assert "Waiting changes nothing: train starts after 150m." in Page(api.client.get(f"/ui{path}").text).text
 
@@ -105,7 +105,7 @@ def test_remedies_in_an_observed_cluster_can_be_simulated(api: Api, name: str, p
 
 def test_unhelpful_change_returns_404_listing_the_helpful_ones(api: Api, at: int) -> None:
     path = f"{GANG}/whatif?at={at}&change=uncordon"
-    code, _, message = api.refused("GET", f"{BOOK}{path}")
+    code, _, message = api.refused("GET", f"{GANGER_V1}{path}")
     assert code == 404
     assert "these do: " in message
     assert message in Page(api.client.get(f"/ui{path}").text).text
@@ -125,7 +125,7 @@ def test_pages_reuse_the_cached_remedy_search_of_the_why_route(
 ) -> None:
     search = Mock(wraps=job_search.search_changes_on)
     monkeypatch.setattr(job_search, "search_changes_on", search)
-    changes = api.get(f"{BOOK}{GANG}/why?at={at}")["wouldHelp"]
+    changes = api.get(f"{GANGER_V1}{GANG}/why?at={at}")["wouldHelp"]
     assert search.called
     search.reset_mock()
     linked = [each["kind"] for each in changes if each["proved"] and each["kind"] != "waitForJobs"]

@@ -4,10 +4,10 @@ import pytest
 
 from ganger.domain.kube.times import SECOND
 from support.objects.build import node, pod
-from support.running.api_world import BOOK
+from support.running.api_world import GANGER_V1
 from support.running.tokens import bearer, require_tokens
 
-REPORT = f"{BOOK}/report"
+REPORT = f"{GANGER_V1}/report"
 
 
 @pytest.mark.parametrize("by", ["namespace", "queue", "size", "model", "label=team", "job"])

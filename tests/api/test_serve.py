@@ -12,7 +12,7 @@ import pytest
 
 from support.commands.serving import GANGER, TIMEOUT_S, Server, serving, start_server
 from support.objects.build import group, node, pod
-from support.running.api_world import BOOK, GROUPS, NODES, PODS
+from support.running.api_world import GANGER_V1, GROUPS, NODES, PODS
 
 
 @pytest.mark.sampled(every=2)
@@ -23,13 +23,13 @@ def test_pending_gang_survives_a_server_kill_and_is_bound_after_restart(
         server.post(GROUPS, group("g", min_count=2))
         server.post(PODS, pod("a", cpu="8", group="g"), pod("b", cpu="8", group="g"))
         refused_at = server.follow_until("GroupAttempted")
-        why = server.get(f"{BOOK}/namespaces/default/podgroups/g/why")
+        why = server.get(f"{GANGER_V1}/namespaces/default/podgroups/g/why")
         assert (why["verdict"], why["quorum"]["minCount"]) == ("Unschedulable", 2)
-        acknowledged = server.get(f"{BOOK}/log/head")
+        acknowledged = server.get(f"{GANGER_V1}/log/head")
         server.kill()
 
     with serving(tmp_path, store=location) as server:
-        assert server.get(f"{BOOK}/log/{acknowledged['position']}")["hash"] == acknowledged["hash"]
+        assert server.get(f"{GANGER_V1}/log/{acknowledged['position']}")["hash"] == acknowledged["hash"]
         server.post(NODES, node("n1", cpu="8"), node("n2", cpu="8"))
         server.follow_until("PodBound", after=refused_at)
         for name in ("a", "b"):
@@ -38,7 +38,7 @@ def test_pending_gang_survives_a_server_kill_and_is_bound_after_restart(
             assert server.client.delete(path, params={"gracePeriodSeconds": 0}).status_code == 200
         assert server.client.delete(f"{GROUPS}/g").status_code == 200
         assert server.client.get(f"{GROUPS}/g").status_code == 404
-        history = server.get(f"{BOOK}/namespaces/default/podgroups/g/history")["items"]
+        history = server.get(f"{GANGER_V1}/namespaces/default/podgroups/g/history")["items"]
         types = [item["event"]["type"] for item in history]
         assert (types[0], types[-1]) == ("PodGroupAdded", "PodGroupDeleted")
         assert {"GroupAttempted", "PodBound"} <= set(types)
@@ -71,7 +71,7 @@ def test_acknowledged_writes_survive_a_server_kill(tmp_path: Path) -> None:
             client.join(TIMEOUT_S)
 
     with serving(tmp_path, "--no-worker") as server:
-        items = server.get(f"{BOOK}/log?limit=10000")["items"]
+        items = server.get(f"{GANGER_V1}/log?limit=10000")["items"]
         kept = {
             item["event"]["payload"]["key"].removeprefix("default/"): str(item["event"]["position"])
             for item in items
@@ -97,7 +97,7 @@ def test_signal_stops_the_server_cleanly_despite_an_open_log_stream(tmp_path: Pa
     with serving(tmp_path) as server:
         server.post(NODES, node("n"))
         headers = {"Accept": "text/event-stream"}
-        with server.client.stream("GET", f"{BOOK}/log", headers=headers) as stream:
+        with server.client.stream("GET", f"{GANGER_V1}/log", headers=headers) as stream:
             lines = stream.iter_lines()
             assert [next(lines) for _ in range(3)] == [": following", "", "id: 1"]
             assert server.stop(number) == 0
@@ -126,7 +126,7 @@ def test_no_worker_server_leaves_scheduling_to_a_separate_ganger_run(tmp_path: P
         )
         assert run.returncode == 0
         assert server.get(f"{PODS}/p")["spec"]["nodeName"] == "n"
-        outcomes = [item["event"]["actor"] for item in server.get(f"{BOOK}/log")["items"]]
+        outcomes = [item["event"]["actor"] for item in server.get(f"{GANGER_V1}/log")["items"]]
         assert outcomes[:3] == ["user", "user", "scheduler"]
 
 
@@ -163,6 +163,6 @@ def test_database_outage_is_reported_with_the_password_masked(tmp_path, postgres
         until = time.monotonic() + TIMEOUT_S
         while (ready := server.client.get("/readyz")).status_code == 200 and time.monotonic() < until:
             time.sleep(0.05)
-        others = [server.client.get(path).text for path in ("/livez", "/metrics", f"{BOOK}/log/head")]
+        others = [server.client.get(path).text for path in ("/livez", "/metrics", f"{GANGER_V1}/log/head")]
     assert "password=***" in ready.text
     assert "hunter2" not in "".join([ready.text, *others, *server.told])

@@ -20,18 +20,18 @@ from ganger.api.routers import objects
 from ganger.api.routers import replay as replay_route
 from ganger.domain.errors import BadRequest, NotFound
 from support.objects.build import group, node, pod
-from support.running.api_world import BOOK, GROUPS, NODES, PODS, Api
+from support.running.api_world import GANGER_V1, GROUPS, NODES, PODS, Api
 from support.running.tokens import bearer, require_tokens
 
 LONG = [
-    ("POST", f"{BOOK}/replay"),
-    ("POST", f"{BOOK}/whatif"),
-    ("GET", f"{BOOK}/state"),
-    ("GET", f"{BOOK}/diff?from=1"),
-    ("GET", f"{BOOK}/nodes/n/why"),
-    ("GET", f"{BOOK}/namespaces/default/pods/p/why"),
-    ("GET", f"{BOOK}/queue?at=1"),
-    ("GET", f"{BOOK}/config?at=1"),
+    ("POST", f"{GANGER_V1}/replay"),
+    ("POST", f"{GANGER_V1}/whatif"),
+    ("GET", f"{GANGER_V1}/state"),
+    ("GET", f"{GANGER_V1}/diff?from=1"),
+    ("GET", f"{GANGER_V1}/nodes/n/why"),
+    ("GET", f"{GANGER_V1}/namespaces/default/pods/p/why"),
+    ("GET", f"{GANGER_V1}/queue?at=1"),
+    ("GET", f"{GANGER_V1}/config?at=1"),
     ("GET", f"{NODES}?at=1"),
     ("GET", f"{NODES}?resourceVersion=1&resourceVersionMatch=Exact"),
     ("GET", f"{NODES}/n?at=1"),
@@ -55,8 +55,14 @@ SHORT = [
         "/ui/nodes",
         "/ui/decisions",
     ),
-    *(f"{BOOK}/queue", f"{BOOK}/config", f"{BOOK}/log", f"{BOOK}/log/head", f"{BOOK}/attempts"),
-    f"{BOOK}/nodes/n/history",
+    *(
+        f"{GANGER_V1}/queue",
+        f"{GANGER_V1}/config",
+        f"{GANGER_V1}/log",
+        f"{GANGER_V1}/log/head",
+        f"{GANGER_V1}/attempts",
+    ),
+    f"{GANGER_V1}/nodes/n/history",
 ]
 
 
@@ -64,14 +70,14 @@ def test_without_a_free_slot_slow_routes_return_429_and_fast_ones_200(api: Api) 
     api.post(NODES, node("n"))
     api.post(GROUPS, group("g", min_count=1))
     api.post(PODS, pod("p"))
-    api.app.state.required_slots.questions = Slots(made=0, waiting=0)
+    api.app.state.slots.questions = Slots(made=0, waiting=0)
     for method, path in LONG:
         reply = api.client.request(method, path)
         assert (reply.status_code, reply.headers.get("retry-after")) == (429, "2"), path
         assert "try again later" in reply.text
     assert {path: api.client.get(path).status_code for path in SHORT} == dict.fromkeys(SHORT, 200)
     api.post(PODS, pod("q"))
-    api.app.state.required_slots.questions = Slots(made=1, waiting=0)
+    api.app.state.slots.questions = Slots(made=1, waiting=0)
     assert {path: api.client.request(*path).status_code for path in LONG} == dict.fromkeys(LONG, 200)
 
 
@@ -88,12 +94,12 @@ def test_second_slow_request_gets_429_while_the_only_slot_is_busy(
         return replay(*words, **named)
 
     monkeypatch.setattr(replay_route, "replay", slowly)
-    api.app.state.required_slots.questions = Slots(made=1, waiting=0)
+    api.app.state.slots.questions = Slots(made=1, waiting=0)
     codes: list[int] = []
-    first = Thread(target=lambda: codes.append(api.client.post(f"{BOOK}/replay").status_code))
+    first = Thread(target=lambda: codes.append(api.client.post(f"{GANGER_V1}/replay").status_code))
     first.start()
     assert asked.wait(60)
-    assert api.refused("POST", f"{BOOK}/replay") == (
+    assert api.refused("POST", f"{GANGER_V1}/replay") == (
         429,
         "TooManyRequests",
         "the server is busy with slow requests: try again later",
@@ -102,7 +108,7 @@ def test_second_slow_request_gets_429_while_the_only_slot_is_busy(
     go_on.set()
     first.join(60)
     assert codes == [200]
-    assert api.client.post(f"{BOOK}/replay").status_code == 200
+    assert api.client.post(f"{GANGER_V1}/replay").status_code == 200
 
 
 @pytest.mark.parametrize("known_by", ["token", "address"])
@@ -124,7 +130,9 @@ def test_slow_requests_of_one_user_leave_a_slot_for_another_user(
     bob = TestClient(api.app, str(api.client.base_url), headers=bearer("bob"), client=(address, 1))
     bob.portal = api.client.portal  # a server has one event loop
     with ThreadPoolExecutor(20) as threads:
-        asked = [threads.submit(api.client.post, f"{BOOK}/replay", headers=bearer("ada")) for _ in range(20)]
+        asked = [
+            threads.submit(api.client.post, f"{GANGER_V1}/replay", headers=bearer("ada")) for _ in range(20)
+        ]
         try:
             assert [each.result().status_code for each in islice(as_completed(asked, 60), 5)] == [429] * 5
             assert {path: bob.request(*path).status_code for path in LONG[1:]} == dict.fromkeys(LONG[1:], 200)
@@ -137,14 +145,14 @@ def test_long_lists_have_slots_of_their_own(api: Api, monkeypatch: pytest.Monkey
     monkeypatch.setattr(objects, "LARGE_LIST_SIZE", 2)
     api.post(NODES, node("n1"), node("n2"), node("n3"))
     api.post(PODS, pod("p"))
-    api.app.state.required_slots.lists = Slots(made=0, waiting=0)
+    api.app.state.slots.lists = Slots(made=0, waiting=0)
     long = [
         NODES,
         f"{NODES}?limit=3",
         f"{NODES}?limit=1&labelSelector=a",
         f"{NODES}?limit=1&fieldSelector=metadata.name=n",
     ]
-    long += ["/api/v1/events", f"{BOOK}/attempts", f"{NODES}?watch=true"]
+    long += ["/api/v1/events", f"{GANGER_V1}/attempts", f"{NODES}?watch=true"]
     assert {path: api.client.get(path).status_code for path in long} == dict.fromkeys(long, 429)
     short = [f"{NODES}?limit=2", f"{NODES}/n1", PODS, "/api/v1/pods", f"{NODES}?at=3", "/ui/nodes"]
     assert {path: api.client.get(path).status_code for path in short} == dict.fromkeys(short, 200)

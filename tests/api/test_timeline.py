@@ -4,7 +4,7 @@ import pytest
 
 from ganger.domain.kube.times import SECOND
 from support.objects.build import group, node, pod
-from support.running.api_world import BOOK, GROUPS, NODES, PODS, Api
+from support.running.api_world import GANGER_V1, GROUPS, NODES, PODS, Api
 
 
 @pytest.fixture
@@ -21,7 +21,7 @@ def moved(api: Api) -> Api:
 
 
 def test_timeline_samples_resource_use_and_job_counts_at_even_steps(moved: Api) -> None:
-    found = moved.get(f"{BOOK}/timeline?points=3")
+    found = moved.get(f"{GANGER_V1}/timeline?points=3")
 
     assert found["stepSeconds"] == 5
     assert [each["time"][17:19] for each in found["moments"]] == ["00", "05", "10"]
@@ -31,11 +31,11 @@ def test_timeline_samples_resource_use_and_job_counts_at_even_steps(moved: Api) 
     assert last["resources"]["cpu"]["inUse"] == 500
     assert last["resources"]["memory"]["inUse"] == 1 << 30
     assert (last["gangs"], last["pods"]) == ({"running": 1, "waiting": 0}, {"running": 1, "waiting": 1})
-    assert moved.get(f"{BOOK}/state?at={last['position']}")
+    assert moved.get(f"{GANGER_V1}/state?at={last['position']}")
 
 
 def test_timeline_of_a_pod_lists_its_attempts_and_the_jobs_using_its_gpus(moved: Api) -> None:
-    found = moved.get(f"{BOOK}/timeline?object=pod/big")
+    found = moved.get(f"{GANGER_V1}/timeline?object=pod/big")
 
     assert found["object"] == "Pod/default/big"
     assert [each["outcome"] for each in found["attempts"]] == ["unschedulable"]
@@ -58,7 +58,7 @@ def test_timeline_of_a_pod_lists_its_attempts_and_the_jobs_using_its_gpus(moved:
 def test_timeline_rejects_invalid_ranges_points_and_unknown_objects(
     moved: Api, query: str, code: int, told: str
 ) -> None:
-    found, _, message = moved.refused("GET", f"{BOOK}/timeline?{query}")
+    found, _, message = moved.refused("GET", f"{GANGER_V1}/timeline?{query}")
 
     assert found == code
     assert told in message

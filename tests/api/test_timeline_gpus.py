@@ -10,7 +10,7 @@ from ganger.report import gpu_time_series
 from ganger.report.gpu_time_series import timeline_with_gpus
 from support.objects.build import node, pod
 from support.objects.mixed_gpus import job_with, node_objects
-from support.running.api_world import BOOK, NODES, PODS, Api
+from support.running.api_world import GANGER_V1, NODES, PODS, Api
 from support.running.observed import added, observed
 from support.running.tokens import bearer, require_tokens
 
@@ -28,7 +28,7 @@ def sliced(api: Api) -> Api:
 
 
 def test_timeline_reports_physical_cards_beside_time_sliced_resources(sliced: Api) -> None:
-    first, *_, last = sliced.get(f"{BOOK}/timeline?points=3")["moments"]
+    first, *_, last = sliced.get(f"{GANGER_V1}/timeline?points=3")["moments"]
     assert first["gpus"] == {"allocatable": 2, "inUse": 0.25, "waiting": 0}
     assert last["gpus"] == {"allocatable": 2, "inUse": 0.25, "waiting": 2}
     assert last["resources"]["nvidia.com/gpu"] == {"allocatable": 8, "inUse": 1, "waiting": 8}
@@ -51,14 +51,14 @@ def test_costly_gpu_series_is_omitted_until_requested_once(
     sliced: Api, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(gpu_time_series, "MAX_PROJECTION_COST", 3)
-    found = sliced.get(f"{BOOK}/timeline")
+    found = sliced.get(f"{GANGER_V1}/timeline")
     assert "gpus" not in found["moments"][-1]
     assert "--gpus" in found["notes"][0]
     page = sliced.client.get("/ui").text
     assert 'id="chart-of-gpu-cards"' in page
     assert "GPU cards in use" not in page
-    assert "gpus" in sliced.get(f"{BOOK}/timeline?gpus=true")["moments"][-1]
-    assert "gpus" in sliced.get(f"{BOOK}/timeline")["moments"][-1]
+    assert "gpus" in sliced.get(f"{GANGER_V1}/timeline?gpus=true")["moments"][-1]
+    assert "gpus" in sliced.get(f"{GANGER_V1}/timeline")["moments"][-1]
 
 
 def test_note_on_unknown_vgpu_share_appears_only_while_its_node_exists(api: Api) -> None:
@@ -70,15 +70,15 @@ def test_note_on_unknown_vgpu_share_appears_only_while_its_node_exists(api: Api)
     api.client.delete(f"{NODES}/n1").raise_for_status()
     api.clock.advance_to(api.clock.now() + 10 * SECOND)
     api.post(NODES, node("n2", gpu=8))
-    (note,) = api.get(f"{BOOK}/timeline")["notes"]
+    (note,) = api.get(f"{GANGER_V1}/timeline")["notes"]
     assert "what share of a card is behind volcano.sh/vgpu-number" in note
     assert note in api.client.get("/ui?resource=gpu-cards").text
-    assert not api.get(f"{BOOK}/timeline?since=-5s").get("notes")
+    assert not api.get(f"{GANGER_V1}/timeline?since=-5s").get("notes")
 
 
 def test_tenant_gets_no_gpu_card_series(sliced: Api, tmp_path) -> None:
     require_tokens(sliced, tmp_path, ada={"namespaces": ["other"]})
-    found = sliced.client.get(f"{BOOK}/timeline?gpus=true", headers=bearer("ada")).json()
+    found = sliced.client.get(f"{GANGER_V1}/timeline?gpus=true", headers=bearer("ada")).json()
     assert "gpus" not in found["moments"][-1]
     page = sliced.client.get("/ui?resource=gpu-cards", headers=bearer("ada"))
     assert page.status_code == 200

@@ -3,7 +3,7 @@ from typing import Any
 import pytest
 
 from support.objects.build import group, node, pod
-from support.running.api_world import BOOK, GROUPS, NODES, PODS, Api
+from support.running.api_world import GANGER_V1, GROUPS, NODES, PODS, Api
 
 
 @pytest.fixture
@@ -17,20 +17,20 @@ def full(api: Api) -> Api:
 
 
 def _ask(api: Api, question: Any) -> Any:
-    reply = api.client.post(f"{BOOK}/whatif", json=question)
+    reply = api.client.post(f"{GANGER_V1}/whatif", json=question)
     assert reply.status_code == 200, reply.text
     return reply.json()
 
 
 def test_whatif_with_an_extra_node_schedules_the_gang_and_logs_nothing(full: Api) -> None:
-    head = full.get(f"{BOOK}/log/head")
+    head = full.get(f"{GANGER_V1}/log/head")
     found = _ask(full, {"apply": [node("n2", cpu="1")]})
 
     (gang,) = found["differences"]
     assert gang["entity"] == "PodGroup/default/g"
     assert (gang["without"]["verdict"], gang["with"]["verdict"]) == ("Unschedulable", "Scheduled")
     assert gang["with"]["nodes"] == {"default/a": "n1", "default/b": "n2"}
-    assert full.get(f"{BOOK}/log/head") == head
+    assert full.get(f"{GANGER_V1}/log/head") == head
 
 
 def test_whatif_at_a_past_position_applies_changes_and_replays_requests(full: Api) -> None:
@@ -74,9 +74,9 @@ def test_whatif_node_deletion_orphans_a_pod_and_puts_gang_below_minimum(full: Ap
 def test_whatif_save_stores_the_fork_as_a_new_cluster_once(full: Api) -> None:
     _ask(full, {"apply": [node("n2", cpu="1")], "save": "try"})
 
-    assert full.get(f"/clusters/try{BOOK}/namespaces/default/podgroups/g/why")["verdict"] == "Scheduled"
-    assert full.get(f"{BOOK}/namespaces/default/podgroups/g/why")["verdict"] == "Unschedulable"
-    assert full.refused("POST", f"{BOOK}/whatif", json={"save": "try"})[0] == 409
+    assert full.get(f"/clusters/try{GANGER_V1}/namespaces/default/podgroups/g/why")["verdict"] == "Scheduled"
+    assert full.get(f"{GANGER_V1}/namespaces/default/podgroups/g/why")["verdict"] == "Unschedulable"
+    assert full.refused("POST", f"{GANGER_V1}/whatif", json={"save": "try"})[0] == 409
 
 
 @pytest.mark.sampled(every=3)
@@ -108,7 +108,7 @@ def test_whatif_save_stores_the_fork_as_a_new_cluster_once(full: Api) -> None:
 def test_whatif_rejects_invalid_requests_with_the_reason(
     full: Api, question: Any, code: int, told: str
 ) -> None:
-    found, _, message = full.refused("POST", f"{BOOK}/whatif", json=question)
+    found, _, message = full.refused("POST", f"{GANGER_V1}/whatif", json=question)
 
     assert found == code
     assert told in message
@@ -123,6 +123,6 @@ def test_whatif_add_cordon_and_drain_report_which_jobs_start_or_stop(full: Api) 
         ("Pod/default/bare", "stops", []),
         ("PodGroup/default/g", "starts", ["n1-2", "n1-3"]),
     ]
-    assert full.client.post(f"{BOOK}/whatif", json={"drain": ["x"]}).status_code == 404
+    assert full.client.post(f"{GANGER_V1}/whatif", json={"drain": ["x"]}).status_code == 404
     none = {"addNodes": [{"count": 0, "like": "n1"}]}
-    assert full.client.post(f"{BOOK}/whatif", json=none).status_code == 400
+    assert full.client.post(f"{GANGER_V1}/whatif", json=none).status_code == 400

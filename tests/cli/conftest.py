@@ -22,8 +22,8 @@ def ganger(folder: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest
 
 
 @pytest.fixture
-def book(folder: Path) -> Iterator[MemoryCluster]:
+def memory_cluster(folder: Path) -> Iterator[MemoryCluster]:
     """A cluster in `folder` with something of everything."""
-    book = sample_cluster(folder)
-    yield book
-    book.store.close()
+    memory_cluster = sample_cluster(folder)
+    yield memory_cluster
+    memory_cluster.store.close()

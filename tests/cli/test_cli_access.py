@@ -33,13 +33,13 @@ def test_serve_refuses_to_start_with_unsafe_or_invalid_access_options(
 
 
 def test_tenant_cli_needs_ca_and_token_and_only_reads_its_namespace(
-    ganger: Ganger, book: MemoryCluster, folder: Path, monkeypatch: pytest.MonkeyPatch
+    ganger: Ganger, memory_cluster: MemoryCluster, folder: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     authority = trustme.CA()
     authority.cert_pem.write_to_path("ca.crt")
     authority.issue_cert("127.0.0.1").private_key_and_cert_chain_pem.write_to_path("tls.pem")
     tokens = write_tokens(folder, ada={"namespaces": ["default"], "write": True})
-    before = book.apply(pod("fits")).cluster.log.head()
+    before = memory_cluster.apply(pod("fits")).cluster.log.head()
     with serving(
         folder, f"--auth={tokens}", "--tls-cert=tls.pem", "--tls-key=tls.pem", "--read-only"
     ) as server:
@@ -60,14 +60,14 @@ def test_tenant_cli_needs_ca_and_token_and_only_reads_its_namespace(
             assert "big" in result.out, result.err
         assert "cannot list" in ganger.error("get", "pods", "-n", "team-a", ask)
         assert "--read-only" in ganger.error("delete", "pod/fits", ask)
-    assert book.cluster.log.head() == before
+    assert memory_cluster.cluster.log.head() == before
 
 
 def test_cli_renders_redacted_server_responses_without_error(
-    ganger: Ganger, book: MemoryCluster, folder: Path, monkeypatch: pytest.MonkeyPatch
+    ganger: Ganger, memory_cluster: MemoryCluster, folder: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     theirs = pod("zzruns", node="shared", namespace="zzteam"), pod("zzwaits", cpu="99", namespace="zzteam")
-    book.apply(node("shared"), *theirs)
+    memory_cluster.apply(node("shared"), *theirs)
     monkeypatch.setenv("GANGER_TOKEN", token_of("ada"))
     with serving(folder, f"--auth={write_tokens(folder, ada={'namespaces': ['default']})}") as server:
         for words in ("history no/shared", "why no/shared", "queue -o wide", "diff --from 1"):

@@ -165,12 +165,12 @@ def test_apply_error_names_the_file_document_and_line(ganger: Ganger, folder: Pa
     ],
 )
 def test_invalid_apply_or_delete_arguments_fail_and_change_nothing(
-    book: MemoryCluster, ganger: Ganger, words: list[str], error: str
+    memory_cluster: MemoryCluster, ganger: Ganger, words: list[str], error: str
 ) -> None:
-    before = book.cluster.log.head()
+    before = memory_cluster.cluster.log.head()
 
     assert ganger.error(*words).startswith(error)
-    assert book.cluster.log.head() == before
+    assert memory_cluster.cluster.log.head() == before
 
 
 @pytest.mark.parametrize(
@@ -182,7 +182,7 @@ def test_invalid_apply_or_delete_arguments_fail_and_change_nothing(
     ],
 )
 def test_delete_accepts_names_kind_slash_name_or_manifests(
-    book: MemoryCluster, ganger: Ganger, words: list[str]
+    memory_cluster: MemoryCluster, ganger: Ganger, words: list[str]
 ) -> None:
     manifests = as_yaml(pod("held"), pod("few-0"))
 
@@ -192,10 +192,10 @@ def test_delete_accepts_names_kind_slash_name_or_manifests(
 
 
 def test_deleted_bound_pod_stays_terminating_unless_grace_period_is_0(
-    book: MemoryCluster, ganger: Ganger
+    memory_cluster: MemoryCluster, ganger: Ganger
 ) -> None:
     assert ganger.out("delete", "pod", "trainer-0", "--grace-period", "5") == 'pod "trainer-0" deleted\n'
-    book.cluster.refresh()
+    memory_cluster.cluster.refresh()
 
     shown = ganger.out("get", "pod", "trainer-0", "-o", "yaml")
     assert yaml.safe_load(shown)["metadata"]["deletionGracePeriodSeconds"] == 5
@@ -204,18 +204,22 @@ def test_deleted_bound_pod_stays_terminating_unless_grace_period_is_0(
     assert 'pods "trainer-0" not found' in ganger.error("get", "pod", "trainer-0")
 
 
-def test_deleted_pod_group_with_running_pods_remains_with_a_note(book: MemoryCluster, ganger: Ganger) -> None:
+def test_deleted_pod_group_with_running_pods_remains_with_a_note(
+    memory_cluster: MemoryCluster, ganger: Ganger
+) -> None:
     assert ganger("delete", "pg", "trainer") == (
         0, 'podgroup "trainer" deleted\n', 'podgroup "trainer" stays until its Pods have ended\n',
     )  # fmt: skip
     assert "podgroup/trainer" in ganger.out("get", "pg", "-o", "name")
 
 
-def test_delete_with_ignore_not_found_skips_missing_objects(book: MemoryCluster, ganger: Ganger) -> None:
+def test_delete_with_ignore_not_found_skips_missing_objects(
+    memory_cluster: MemoryCluster, ganger: Ganger
+) -> None:
     assert ganger.out("delete", "pod", "nope", "held", "--ignore-not-found") == 'pod "held" deleted\n'
 
 
-def test_a_dry_run_deletes_nothing(book: MemoryCluster, ganger: Ganger) -> None:
+def test_a_dry_run_deletes_nothing(memory_cluster: MemoryCluster, ganger: Ganger) -> None:
     assert ganger.out("delete", "pod", "held", "--dry-run") == 'pod "held" deleted (dry run)\n'
     assert ganger.out("get", "pod", "held", "-o", "name") == "pod/held\n"
 
@@ -229,6 +233,6 @@ def test_a_dry_run_deletes_nothing(book: MemoryCluster, ganger: Ganger) -> None:
     ],
 )
 def test_delete_rejects_manifests_without_a_name_or_of_unknown_kind(
-    book: MemoryCluster, ganger: Ganger, manifest: str, error: str
+    memory_cluster: MemoryCluster, ganger: Ganger, manifest: str, error: str
 ) -> None:
     assert error in ganger.error("delete", "-f", "-", stdin=manifest)

@@ -34,7 +34,7 @@ def run_process(program: str, *words: str, stdin: bytes = b"") -> subprocess.Com
 
 
 def test_backup_restored_into_a_new_store_gives_identical_answers(
-    book: MemoryCluster, ganger: Ganger, folder: Path
+    memory_cluster: MemoryCluster, ganger: Ganger, folder: Path
 ) -> None:
     position, digest = ganger.out("log", "head").split()
     table = f"CLUSTER   POSITION   HASH\ndefault   {position}         {digest}\n"
@@ -52,7 +52,9 @@ def test_backup_restored_into_a_new_store_gives_identical_answers(
     assert ganger(*there, "delete", "pod", "held").code == 0
 
 
-def test_backup_and_restore_work_through_stdout_and_stdin(book: MemoryCluster, ganger: Ganger) -> None:
+def test_backup_and_restore_work_through_stdout_and_stdin(
+    memory_cluster: MemoryCluster, ganger: Ganger
+) -> None:
     saved = run_process(PROGRAM, "db", "backup", "-")
     assert (saved.returncode, saved.stderr) == (0, b"saved 1 cluster\n")
     assert run_process(PROGRAM, "--store", "new.db", "db", "restore", "-", stdin=saved.stdout).returncode == 0
@@ -63,7 +65,7 @@ def test_backup_and_restore_work_through_stdout_and_stdin(book: MemoryCluster, g
 
 
 def test_existing_backup_is_replaced_only_by_a_complete_one(
-    book: MemoryCluster, ganger: Ganger, folder: Path
+    memory_cluster: MemoryCluster, ganger: Ganger, folder: Path
 ) -> None:
     (folder / "b").write_text("older")
     (folder / "link").symlink_to("b")
@@ -78,7 +80,7 @@ def test_existing_backup_is_replaced_only_by_a_complete_one(
 
 
 def test_killed_backup_leaves_no_target_file_and_the_next_one_cleans_up(
-    book: MemoryCluster, ganger: Ganger, folder: Path
+    memory_cluster: MemoryCluster, ganger: Ganger, folder: Path
 ) -> None:
     assert run_process(KILLED).returncode == -signal.SIGKILL
     assert not (folder / "b").exists()
@@ -91,7 +93,7 @@ def test_killed_backup_leaves_no_target_file_and_the_next_one_cleans_up(
     ]
 
 
-def test_concurrent_backup_to_the_same_file_is_refused(book: MemoryCluster, ganger: Ganger) -> None:
+def test_concurrent_backup_to_the_same_file_is_refused(memory_cluster: MemoryCluster, ganger: Ganger) -> None:
     writing = Forked(
         [
             "-c",
@@ -123,11 +125,11 @@ def test_concurrent_backup_to_the_same_file_is_refused(book: MemoryCluster, gang
     ],
 )
 def test_backup_and_restore_reject_bad_paths_and_leave_the_store_intact(
-    book: MemoryCluster, ganger: Ganger, folder: Path, words: list[str], text: str
+    memory_cluster: MemoryCluster, ganger: Ganger, folder: Path, words: list[str], text: str
 ) -> None:
     (folder / "older").touch()
     assert text in ganger.error("db", *words)
-    verify_log(EventLog(book.store, "default"), deep=True)
+    verify_log(EventLog(memory_cluster.store, "default"), deep=True)
 
 
 @pytest.mark.parametrize(
@@ -138,14 +140,14 @@ def test_backup_and_restore_reject_bad_paths_and_leave_the_store_intact(
     ],
 )
 def test_restore_rejects_a_database_or_log_file_and_creates_no_store(
-    book: MemoryCluster, ganger: Ganger, folder: Path, name: str, text: str
+    memory_cluster: MemoryCluster, ganger: Ganger, folder: Path, name: str, text: str
 ) -> None:
     ganger("log", "export", "log")
     assert text in ganger.error("--store", "new.db", "db", "restore", name)
     assert not (folder / "new.db").exists()
 
 
-def test_log_import_rejects_a_backup_file(book: MemoryCluster, ganger: Ganger) -> None:
+def test_log_import_rejects_a_backup_file(memory_cluster: MemoryCluster, ganger: Ganger) -> None:
     ganger("db", "backup", "b")
     told = ganger.error("--cluster", "new", "log", "import", "b")
     assert told == "error: b, line 1: this is not a ganger-log file but 'ganger-backup'"

@@ -40,7 +40,7 @@ NOTE = "Warning: leaderElection has no effect in ganger: the lease of a cluster 
 
 
 def test_config_show_prints_the_default_configuration_as_yaml_or_json(
-    book: MemoryCluster, ganger: Ganger, golden: Golden
+    memory_cluster: MemoryCluster, ganger: Ganger, golden: Golden
 ) -> None:
     shown = ganger.out("config", "show")
     golden("config", shown)
@@ -55,13 +55,13 @@ def test_config_show_prints_the_default_configuration_as_yaml_or_json(
     ids=" ".join,
 )
 def test_config_without_subcommand_behaves_like_config_show(
-    book: MemoryCluster, ganger: Ganger, words: tuple[str, ...]
+    memory_cluster: MemoryCluster, ganger: Ganger, words: tuple[str, ...]
 ) -> None:
     assert ganger.out("config", *words) == ganger.out("config", "show", *words)
 
 
 def test_config_set_replaces_the_configuration_and_is_idempotent(
-    book: MemoryCluster, ganger: Ganger, golden: Golden, folder: Path
+    memory_cluster: MemoryCluster, ganger: Ganger, golden: Golden, folder: Path
 ) -> None:
     (folder / "packed.yaml").write_text(PACKED)
     before = ganger.out("config", "show")
@@ -73,10 +73,12 @@ def test_config_set_replaces_the_configuration_and_is_idempotent(
     )
     golden("config-packed", ganger.out("config", "show"))
     assert ganger("config", "set", "-f", "packed.yaml") == (0, "kubeschedulerconfiguration unchanged\n", NOTE)
-    assert ganger.out("config", "show", "--at", book.position) == before
+    assert ganger.out("config", "show", "--at", memory_cluster.position) == before
 
 
-def test_config_show_output_round_trips_through_config_set(book: MemoryCluster, ganger: Ganger) -> None:
+def test_config_show_output_round_trips_through_config_set(
+    memory_cluster: MemoryCluster, ganger: Ganger
+) -> None:
     default = ganger.out("config", "show")
     ganger("config", "set", "-f", "-", stdin=PACKED)
     packed = ganger.out("config", "show", "-o", "json")
@@ -87,7 +89,7 @@ def test_config_show_output_round_trips_through_config_set(book: MemoryCluster, 
     assert ganger.out("config", "show") == default
 
 
-def test_a_dry_run_sets_nothing(book: MemoryCluster, ganger: Ganger) -> None:
+def test_a_dry_run_sets_nothing(memory_cluster: MemoryCluster, ganger: Ganger) -> None:
     before = ganger.out("config")
 
     result = ganger("config", "set", "-f", "-", "--dry-run", stdin=PACKED)
@@ -105,7 +107,7 @@ def test_config_set_creates_a_missing_store_but_config_show_does_not(ganger: Gan
 
 
 def test_invalid_config_error_lists_location_and_all_faults_and_sets_nothing(
-    book: MemoryCluster, ganger: Ganger
+    memory_cluster: MemoryCluster, ganger: Ganger
 ) -> None:
     wrong = f"{PACKED}percentageOfNodesToScore: 50\nextenders: [{{urlPrefix: 'http://x'}}]\n"
 
@@ -115,10 +117,12 @@ def test_invalid_config_error_lists_location_and_all_faults_and_sets_nothing(
         "extenders: Forbidden: ganger calls no extenders]"
     )
     with closing(open_store("ganger.db", create=False)) as store:
-        assert str(EventLog(store, "default").head().position) == book.position
+        assert str(EventLog(store, "default").head().position) == memory_cluster.position
 
 
-def test_config_set_rejects_input_with_several_yaml_documents(book: MemoryCluster, ganger: Ganger) -> None:
+def test_config_set_rejects_input_with_several_yaml_documents(
+    memory_cluster: MemoryCluster, ganger: Ganger
+) -> None:
     two = yaml.safe_dump_all([yaml.safe_load(PACKED), node("n3")])
     assert ganger.error("config", "set", "-f", "-", stdin=two) == (
         "error: -: a configuration must be one document, not 2"

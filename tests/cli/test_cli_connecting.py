@@ -195,7 +195,9 @@ def test_a_token_without_tls_to_another_machine_is_warned_of(
     assert server.requests[0].headers.get("authorization") == (f"Bearer {token}" if token else None)
 
 
-def test_commands_on_files_and_stores_do_not_import_urllib3(book: MemoryCluster, folder: Path) -> None:
+def test_commands_on_files_and_stores_do_not_import_urllib3(
+    memory_cluster: MemoryCluster, folder: Path
+) -> None:
     (folder / "a.yaml").write_text(yaml.safe_dump(node("n1")))
     script = (
         "import sys; from ganger.cli.main import run\n"

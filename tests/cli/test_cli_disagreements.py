@@ -194,7 +194,7 @@ def test_a_redacted_log_has_the_advice_and_no_name(ganger: Ganger, record: Advis
     assert "5 attempts decided again" in ganger.out("replay", "redacted.jsonl")
 
 
-@pytest.mark.usefixtures("book")
+@pytest.mark.usefixtures("memory_cluster")
 def test_disagreements_rejects_a_cluster_that_ganger_schedules(ganger: Ganger) -> None:
     assert "has no other scheduler to compare with" in ganger.error("disagreements")
 

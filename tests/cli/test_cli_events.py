@@ -16,58 +16,60 @@ from support.objects.strategies import priority_class
 HIGH = priority_class("high", 100)
 
 
-def _scheduled(book: MemoryCluster) -> None:
-    book.apply(node("n1"), group("g", 2), *(pod(f"g-{index}", cpu="1", group="g") for index in range(2)))
+def _scheduled(memory_cluster: MemoryCluster) -> None:
+    memory_cluster.apply(
+        node("n1"), group("g", 2), *(pod(f"g-{index}", cpu="1", group="g") for index in range(2))
+    )
 
 
-def _rejected(book: MemoryCluster) -> None:
+def _rejected(memory_cluster: MemoryCluster) -> None:
     """One member fits, one does not, one is not tried."""
     members = (pod(f"g-{index}", cpu=cpu, group="g") for index, cpu in enumerate(["1", "9", "1"]))
-    book.apply(node("n1", cpu="4"), group("g", 3), *members)
+    memory_cluster.apply(node("n1", cpu="4"), group("g", 3), *members)
 
 
-def _rejected_often(book: MemoryCluster) -> None:
-    book.cluster.append([ev.SchedulerConfigured(retry="byClock")], actor="test")
-    book.apply(node("n1", cpu="1"), group("g", 1), pod("g-0", cpu="2", group="g")).wait(600)
+def _rejected_often(memory_cluster: MemoryCluster) -> None:
+    memory_cluster.cluster.append([ev.SchedulerConfigured(retry="byClock")], actor="test")
+    memory_cluster.apply(node("n1", cpu="1"), group("g", 1), pod("g-0", cpu="2", group="g")).wait(600)
 
 
-def _skipped(book: MemoryCluster) -> None:
+def _skipped(memory_cluster: MemoryCluster) -> None:
     held = pod("g-0", group="g")
     held["metadata"]["finalizers"] = ["example.com/hold"]
-    book.apply(group("g"), held, pod("g-1", group="g"))
-    book.cluster.delete([(POD, "default/g-0")])
-    book.apply(node("n1"))
+    memory_cluster.apply(group("g"), held, pod("g-1", group="g"))
+    memory_cluster.cluster.delete([(POD, "default/g-0")])
+    memory_cluster.apply(node("n1"))
 
 
-def _busy(book: MemoryCluster) -> MemoryCluster:
+def _busy(memory_cluster: MemoryCluster) -> MemoryCluster:
     """Two nodes, each with a Pod that takes most of it."""
     running = (
         pod(f"low-{index}", cpu="3", node=f"n{index}", terminationGracePeriodSeconds=30) for index in (1, 2)
     )
-    return book.apply(HIGH, node("n1", cpu="4"), node("n2", cpu="4"), *running).wait(5)
+    return memory_cluster.apply(HIGH, node("n1", cpu="4"), node("n2", cpu="4"), *running).wait(5)
 
 
-def _preempted_by_a_group(book: MemoryCluster) -> None:
+def _preempted_by_a_group(memory_cluster: MemoryCluster) -> None:
     members = (pod(f"g-{index}", cpu="4", group="g", priorityClassName="high") for index in range(2))
-    _busy(book).apply(group("g", 2, priorityClassName="high"), *members)
+    _busy(memory_cluster).apply(group("g", 2, priorityClassName="high"), *members)
 
 
-def _preempted_by_a_pod(book: MemoryCluster) -> None:
-    _busy(book).apply(pod("urgent", cpu="4", priorityClassName="high"))
+def _preempted_by_a_pod(memory_cluster: MemoryCluster) -> None:
+    _busy(memory_cluster).apply(pod("urgent", cpu="4", priorityClassName="high"))
 
 
-def _disagreeing(book: MemoryCluster) -> None:
-    book.apply(HIGH, node("n1"), group("g", 1, priorityClassName="high"), pod("g-0", group="g"))
+def _disagreeing(memory_cluster: MemoryCluster) -> None:
+    memory_cluster.apply(HIGH, node("n1"), group("g", 1, priorityClassName="high"), pod("g-0", group="g"))
 
 
-def _gated(book: MemoryCluster) -> None:
-    book.apply(
+def _gated(memory_cluster: MemoryCluster) -> None:
+    memory_cluster.apply(
         node("n1"), group("g", 2), pod("g-0", group="g"), pod("g-1", group="g", gates=["example.com/x"])
     )
 
 
-def _bound(book: MemoryCluster) -> None:
-    book.apply(node("n1"), pod("a"))
+def _bound(memory_cluster: MemoryCluster) -> None:
+    memory_cluster.apply(node("n1"), pod("a"))
 
 
 SITUATIONS = [
@@ -89,14 +91,14 @@ SITUATIONS = [
 @pytest.fixture
 def situation(folder: Path) -> Iterator[Callable[[Callable[[MemoryCluster], None]], MemoryCluster]]:
     """A cluster in `folder` that something has been done to, and what follows at once."""
-    book = MemoryCluster(folder)
+    memory_cluster = MemoryCluster(folder)
 
     def make(what: Callable[[MemoryCluster], None]) -> MemoryCluster:
-        what(book)
-        return book.wait(0)
+        what(memory_cluster)
+        return memory_cluster.wait(0)
 
     yield make
-    book.store.close()
+    memory_cluster.store.close()
 
 
 @pytest.mark.sampled(every=8)
@@ -124,10 +126,10 @@ def test_events_conditions_and_describe_match_golden_files_per_situation(
     golden(f"shows-{request.node.callspec.id}", "\n".join(told))
 
 
-def _decision_position(book: MemoryCluster) -> str:
+def _decision_position(memory_cluster: MemoryCluster) -> str:
     """The newest position, but while victims end if there are some."""
-    evictions = [event.position for event in book.cluster.log.events_of_type("PodEvicted")]
-    return str(max(evictions, default=book.cluster.state.position))
+    evictions = [event.position for event in memory_cluster.cluster.log.events_of_type("PodEvicted")]
+    return str(max(evictions, default=memory_cluster.cluster.state.position))
 
 
 def _yaml(value: Any) -> str:
@@ -176,27 +178,27 @@ def test_get_fetches_an_event_by_name_or_lists_events_with_other_kinds(
 
 @pytest.mark.parametrize("command", ["delete", "describe", "history"])
 def test_delete_describe_and_history_reject_the_event_resource_type(
-    ganger: Ganger, book: MemoryCluster, command: str
+    ganger: Ganger, memory_cluster: MemoryCluster, command: str
 ) -> None:
     assert 'doesn\'t have a resource type "event"' in ganger.error(command, "event", "a.1")
 
 
-def test_why_rejects_the_event_resource_type(ganger: Ganger, book: MemoryCluster) -> None:
+def test_why_rejects_the_event_resource_type(ganger: Ganger, memory_cluster: MemoryCluster) -> None:
     assert 'doesn\'t have a resource type "event"' in ganger.error("why", "event", "a.1")
 
 
 def test_describe_omits_events_of_an_earlier_pod_with_the_same_name(
     ganger: Ganger, situation: Callable[[Callable[[MemoryCluster], None]], MemoryCluster]
 ) -> None:
-    book = situation(_bound)
-    book.cluster.delete([(POD, "default/a")], grace=0)
-    book.apply(pod("a", gates=["example.com/x"]))
-    assert "Events:  <none>" in ganger.out("describe", "pod", "a", "--at", book.position)
-    assert "Scheduled" in ganger.out("get", "events", "--at", book.position)
+    memory_cluster = situation(_bound)
+    memory_cluster.cluster.delete([(POD, "default/a")], grace=0)
+    memory_cluster.apply(pod("a", gates=["example.com/x"]))
+    assert "Events:  <none>" in ganger.out("describe", "pod", "a", "--at", memory_cluster.position)
+    assert "Scheduled" in ganger.out("get", "events", "--at", memory_cluster.position)
 
 
 def test_unknown_kind_error_lists_events_for_get_but_not_for_describe(
-    book: MemoryCluster, ganger: Ganger
+    memory_cluster: MemoryCluster, ganger: Ganger
 ) -> None:
     assert ganger.error("get", "evnts").endswith("resourceclaims, events)")
     assert ganger.error("describe", "evnts", "x").endswith("resourceclaims)")

@@ -56,14 +56,14 @@ TABLES = [
 @pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(("kinds", "options"), TABLES)
 def test_get_prints_golden_tables_of_pods_podgroups_and_nodes(
-    book: MemoryCluster,
+    memory_cluster: MemoryCluster,
     ganger: Ganger,
     golden: Golden,
     kinds: str,
     options: list[str],
     request: pytest.FixtureRequest,
 ) -> None:
-    table = ganger.out("get", kinds, *options, "--at", book.position)
+    table = ganger.out("get", kinds, *options, "--at", memory_cluster.position)
 
     golden(f"get-{request.node.callspec.id}", table)
 
@@ -72,11 +72,11 @@ def test_get_prints_golden_tables_of_pods_podgroups_and_nodes(
     "kind", ["priorityclasses", "poddisruptionbudgets", "namespaces", "workloads", "compositepodgroups"]
 )
 def test_get_prints_golden_tables_of_other_kinds(
-    book: MemoryCluster, ganger: Ganger, golden: Golden, kind: str
+    memory_cluster: MemoryCluster, ganger: Ganger, golden: Golden, kind: str
 ) -> None:
-    book.apply(*yaml.safe_load_all(REST))
+    memory_cluster.apply(*yaml.safe_load_all(REST))
 
-    golden(f"get-{kind}", ganger.out("get", kind, "--at", book.position))
+    golden(f"get-{kind}", ganger.out("get", kind, "--at", memory_cluster.position))
 
 
 @pytest.mark.sampled(every=3)
@@ -84,24 +84,24 @@ def test_get_prints_golden_tables_of_other_kinds(
     "target", ["podgroup/big", "pod/big-0", "pod/held", "pod/trainer-0", "node/n1", "node/n2"]
 )
 def test_describe_prints_golden_output_for_pods_podgroups_and_nodes(
-    book: MemoryCluster, ganger: Ganger, golden: Golden, target: str
+    memory_cluster: MemoryCluster, ganger: Ganger, golden: Golden, target: str
 ) -> None:
-    told = ganger.out("describe", *target.split("/"), "--at", book.position)
+    told = ganger.out("describe", *target.split("/"), "--at", memory_cluster.position)
 
     golden(f"describe-{target.replace('/', '-')}", told)
 
 
 def test_describe_shows_the_manifest_of_other_kinds(
-    book: MemoryCluster, ganger: Ganger, golden: Golden
+    memory_cluster: MemoryCluster, ganger: Ganger, golden: Golden
 ) -> None:
-    book.apply(*yaml.safe_load_all(REST))
+    memory_cluster.apply(*yaml.safe_load_all(REST))
 
-    golden("describe-workload", ganger.out("describe", "workload", "job", "--at", book.position))
+    golden("describe-workload", ganger.out("describe", "workload", "job", "--at", memory_cluster.position))
 
 
 @pytest.mark.parametrize("word", ["pod", "PODS", "po", "Pod", "pods"])
 def test_get_accepts_plural_short_and_uppercase_kind_names(
-    book: MemoryCluster, ganger: Ganger, word: str
+    memory_cluster: MemoryCluster, ganger: Ganger, word: str
 ) -> None:
     assert ganger.out("get", word, "held", "-o", "name") == "pod/held\n"
 
@@ -118,14 +118,14 @@ def test_get_accepts_plural_short_and_uppercase_kind_names(
     ],
 )
 def test_get_selects_objects_by_name_namespace_and_label(
-    book: MemoryCluster, ganger: Ganger, words: list[str], names: list[str]
+    memory_cluster: MemoryCluster, ganger: Ganger, words: list[str], names: list[str]
 ) -> None:
     assert ganger.out("get", *words, "-o", "name").split() == names
 
 
 @pytest.mark.parametrize(("output", "read"), [("json", json.loads), ("yaml", yaml.safe_load)])
 def test_get_prints_one_manifest_or_a_list_as_json_and_yaml(
-    book: MemoryCluster, ganger: Ganger, output: str, read: Any
+    memory_cluster: MemoryCluster, ganger: Ganger, output: str, read: Any
 ) -> None:
     one = read(ganger.out("get", "pod", "trainer-0", "-o", output))
     several = read(ganger.out("get", "pods", "-o", output))
@@ -148,7 +148,7 @@ def test_get_prints_one_manifest_or_a_list_as_json_and_yaml(
     ],
 )
 def test_get_at_accepts_a_position_a_time_or_an_age(
-    book: MemoryCluster, ganger: Ganger, at: str, names: list[str]
+    memory_cluster: MemoryCluster, ganger: Ganger, at: str, names: list[str]
 ) -> None:
     assert ganger.out("get", "pods", "--at", at, "-o", "name").split()[:2] == names
 
@@ -169,7 +169,7 @@ def test_get_at_accepts_a_position_a_time_or_an_age(
     ],
 )
 def test_get_without_matches_prints_no_resources_found_and_exits_0(
-    book: MemoryCluster, ganger: Ganger, words: list[str], text: str
+    memory_cluster: MemoryCluster, ganger: Ganger, words: list[str], text: str
 ) -> None:
     assert ganger("get", *words) == (0, "", f"{text}\n")
 
@@ -211,7 +211,7 @@ def test_get_without_matches_prints_no_resources_found_and_exits_0(
     ],
 )
 def test_get_and_describe_reject_unknown_objects_and_bad_arguments(
-    book: MemoryCluster, ganger: Ganger, words: list[str], text: str
+    memory_cluster: MemoryCluster, ganger: Ganger, words: list[str], text: str
 ) -> None:
     assert ganger.error(*words).startswith(text)
 
@@ -224,7 +224,9 @@ def test_get_fails_on_a_missing_store_and_does_not_create_it(ganger: Ganger, fol
     assert not list(folder.iterdir())
 
 
-def test_unknown_cluster_error_lists_the_existing_clusters(book: MemoryCluster, ganger: Ganger) -> None:
+def test_unknown_cluster_error_lists_the_existing_clusters(
+    memory_cluster: MemoryCluster, ganger: Ganger
+) -> None:
     assert ganger.error("--cluster", "east", "get", "pods") == (
         "error: cluster 'east' does not exist in ganger.db; it has: default"
     )
@@ -233,10 +235,10 @@ def test_unknown_cluster_error_lists_the_existing_clusters(book: MemoryCluster, 
 def test_get_nodes_has_a_column_for_each_vendors_gpu_resource(folder: Any, ganger: Ganger) -> None:
     mixed = node("mixed", gpu=4)
     mixed["status"]["allocatable"]["amd.com/gpu"] = "2"
-    book = MemoryCluster(folder).apply(mixed, group("g", 1), pod("a", gpu=1, group="g")).wait(1)
+    memory_cluster = MemoryCluster(folder).apply(mixed, group("g", 1), pod("a", gpu=1, group="g")).wait(1)
 
-    header, row = ganger.out("get", "nodes", "--at", book.position).splitlines()
-    book.store.close()
+    header, row = ganger.out("get", "nodes", "--at", memory_cluster.position).splitlines()
+    memory_cluster.store.close()
 
     assert header.split() == [
         "NAME",
@@ -253,9 +255,11 @@ def test_get_nodes_has_a_column_for_each_vendors_gpu_resource(folder: Any, gange
 
 @pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("letter", ["\x1b", "\x07", "\r", "\x7f", "\x9b"], ids=ascii)
-def test_output_escapes_terminal_control_characters(book: MemoryCluster, ganger: Ganger, letter: str) -> None:
+def test_output_escapes_terminal_control_characters(
+    memory_cluster: MemoryCluster, ganger: Ganger, letter: str
+) -> None:
     orders = f"{letter}[31mred"
-    book.apply(node("n9") | {"metadata": {"name": "n9", "annotations": {"note": orders}}})
+    memory_cluster.apply(node("n9") | {"metadata": {"name": "n9", "annotations": {"note": orders}}})
     described = ganger.out("describe", "node", "n9")
 
     assert letter not in described

@@ -23,12 +23,12 @@ RECORD = (
 @pytest.fixture
 def two_gangs(folder: Path) -> MemoryCluster:
     """Of two gangs the one came, ran and is still there when the other comes."""
-    book = MemoryCluster(folder).apply(
+    memory_cluster = MemoryCluster(folder).apply(
         node("rack-1", cpu="2"), group("early", 1), pod("early-0", cpu="1", group="early")
     )
-    book.wait(60)
-    book.apply(group("late", 2), *[pod(f"late-{n}", cpu="1", group="late") for n in range(2)])
-    return book.wait(60)
+    memory_cluster.wait(60)
+    memory_cluster.apply(group("late", 2), *[pod(f"late-{n}", cpu="1", group="late") for n in range(2)])
+    return memory_cluster.wait(60)
 
 
 def test_exported_log_window_gives_same_answers_and_rejects_earlier_times(

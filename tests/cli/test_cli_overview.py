@@ -16,7 +16,7 @@ def _items(result):
     return json.loads(result.out)["items"]
 
 
-def test_why_without_a_name_lists_jobs_that_have_not_started(ganger, book):
+def test_why_without_a_name_lists_jobs_that_have_not_started(ganger, memory_cluster):
     listed = ganger("why", "-o", "json")
     assert listed.code == 1
     assert {each["job"]["name"] for each in _items(listed)} == {"big", "few", "held"}
@@ -63,7 +63,7 @@ def test_why_prints_the_same_data_as_yaml_and_json(ganger, asked):
     assert yaml.safe_load(as_yaml) == json.loads(as_json)
 
 
-def test_why_answers_from_an_exported_log_as_from_the_store(ganger, book):
+def test_why_answers_from_an_exported_log_as_from_the_store(ganger, memory_cluster):
     assert ganger("log", "export", "incident.jsonl.zst").code == 0
     asked = ganger("why", "podgroup/big", "-f", "incident.jsonl.zst", "--level", "0")
     assert (asked.code, asked.out) == (1, ganger("why", "podgroup/big", "--level", "0").out)
@@ -76,7 +76,7 @@ def test_history_story_prints_each_finding_only_once(ganger):
     assert story.count("(blocks)") == 1
 
 
-def test_queue_filters_by_namespace_unless_all_are_requested(ganger, book):
+def test_queue_filters_by_namespace_unless_all_are_requested(ganger, memory_cluster):
     whole = ganger.out("queue")
     assert "PodGroup/default/big" in ganger.out("queue", "-n", "default")
     assert ganger.out("queue", "-A", "-n", "team-a") == whole

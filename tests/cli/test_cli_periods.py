@@ -17,12 +17,12 @@ REMOTE = ["history no/n1", "timeline -o json", "diff", "report -o json", "log ex
 @pytest.fixture
 def hourly(folder: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[MemoryCluster]:
     """A cluster with a new Pod in each of four hours. Commands have its time."""
-    book = MemoryCluster(folder).apply(node("n1", gpu=8))
+    memory_cluster = MemoryCluster(folder).apply(node("n1", gpu=8))
     for number in range(4):
-        book.apply(pod(f"p{number}", gpu=1)).wait(3600)
-    monkeypatch.setattr(SystemClock, "now", lambda _: book.clock.now())
-    yield book
-    book.store.close()
+        memory_cluster.apply(pod(f"p{number}", gpu=1)).wait(3600)
+    monkeypatch.setattr(SystemClock, "now", lambda _: memory_cluster.clock.now())
+    yield memory_cluster
+    memory_cluster.store.close()
 
 
 @pytest.mark.parametrize("line", [*REMOTE, "disagreements", "plan --workers 1 --policy gpu"])

@@ -25,15 +25,15 @@ PIPE = 1 << 20
 @pytest.fixture(scope="module")
 def large_log(tmp_path_factory: pytest.TempPathFactory) -> bytes:
     """An exported log of some megabytes."""
-    book = MemoryCluster(tmp_path_factory.mktemp("log"))
+    memory_cluster = MemoryCluster(tmp_path_factory.mktemp("log"))
     notes = {"example.com/notes": "x" * 200_000}
     for number in range(12):
         made = node(f"n{number}")
         made["metadata"]["annotations"] = notes
-        book.apply(made)
+        memory_cluster.apply(made)
     out = io.BytesIO()
-    export_log(book.cluster.log, out)
-    book.store.close()
+    export_log(memory_cluster.cluster.log, out)
+    memory_cluster.store.close()
     return out.getvalue()
 
 

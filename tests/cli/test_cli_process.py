@@ -79,7 +79,7 @@ def as_yaml(*manifests: Manifest) -> str:
     ],
 )
 def test_process_exits_0_1_or_2_and_prints_errors_only_to_stderr(
-    book: MemoryCluster, words: list[str], code: int, out: str, err: str
+    memory_cluster: MemoryCluster, words: list[str], code: int, out: str, err: str
 ) -> None:
     done = call(*words, forked=False)
 
@@ -90,15 +90,17 @@ def test_process_exits_0_1_or_2_and_prints_errors_only_to_stderr(
     assert bool(done.stderr) is bool(err)
 
 
-def test_non_ascii_json_output_works_with_an_ascii_encoding(book: MemoryCluster) -> None:
-    book.apply(node("n9") | {"metadata": {"name": "n9", "annotations": {"note": "größe 🙂"}}})
+def test_non_ascii_json_output_works_with_an_ascii_encoding(memory_cluster: MemoryCluster) -> None:
+    memory_cluster.apply(node("n9") | {"metadata": {"name": "n9", "annotations": {"note": "größe 🙂"}}})
     shown = call("get", "node", "n9", "-o", "json", forked=False, PYTHONIOENCODING="ascii")
 
     assert (shown.returncode, shown.stderr) == (0, "")
     assert json.loads(shown.stdout)["metadata"]["annotations"]["note"] == "größe 🙂"
 
 
-def test_store_and_cluster_can_be_set_by_environment_variables(book: MemoryCluster, folder: Path) -> None:
+def test_store_and_cluster_can_be_set_by_environment_variables(
+    memory_cluster: MemoryCluster, folder: Path
+) -> None:
     (folder / "elsewhere").mkdir()
     where = str(folder / "elsewhere" / "my.db")
     done = call("apply", "-f", "-", stdin=as_yaml(node("n9")), GANGER_STORE=where, GANGER_CLUSTER="east")
@@ -125,7 +127,7 @@ def test_sqlite_url_and_file_path_open_the_same_store(folder: Path) -> None:
     ],
 )
 def test_closed_stdin_stdout_or_stderr_does_not_crash_a_command(
-    book: MemoryCluster, closing: str, words: str, code: int
+    memory_cluster: MemoryCluster, closing: str, words: str, code: int
 ) -> None:
     """As a service manager may start a command."""
     script = f'exec "$@" {words} {closing}'
@@ -144,7 +146,9 @@ def test_closed_stdin_stdout_or_stderr_does_not_crash_a_command(
 
 @pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("words", [["log", "export"], ["history", "pg", "big"], ["get", "pods"]])
-def test_broken_output_pipe_exits_141_without_an_error_message(book: MemoryCluster, words: list[str]) -> None:
+def test_broken_output_pipe_exits_141_without_an_error_message(
+    memory_cluster: MemoryCluster, words: list[str]
+) -> None:
     pipe = subprocess.Popen(
         [*PYTHON, *words], stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=environment()
     )
@@ -165,7 +169,7 @@ def test_broken_output_pipe_exits_141_without_an_error_message(book: MemoryClust
 def test_run_stops_on_sigint_or_sigterm_and_releases_its_lease(
     folder: Path, number: signal.Signals, code: int
 ) -> None:
-    book = MemoryCluster(folder).apply(node("n1"), pod("a"))
+    memory_cluster = MemoryCluster(folder).apply(node("n1"), pod("a"))
     process = subprocess.Popen(
         [*PYTHON, "run"], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, env=environment()
     )
@@ -173,7 +177,7 @@ def test_run_stops_on_sigint_or_sigterm_and_releases_its_lease(
     first = process.stdout.readline()
     process.send_signal(number)
     rest, err = process.communicate(timeout=LONG)
-    book.store.close()
+    memory_cluster.store.close()
 
     assert first.endswith("Pod/default/a scheduled: 1 bound\n")
     assert (process.returncode, rest, err) == (code, "", "")
@@ -181,7 +185,7 @@ def test_run_stops_on_sigint_or_sigterm_and_releases_its_lease(
 
 
 def test_run_exits_141_when_its_output_pipe_is_closed(folder: Path) -> None:
-    book = MemoryCluster(folder).apply(node("n1"), pod("a"))
+    memory_cluster = MemoryCluster(folder).apply(node("n1"), pod("a"))
     process = subprocess.Popen(
         [*PYTHON, "run"], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, env=environment()
     )
@@ -191,12 +195,14 @@ def test_run_exits_141_when_its_output_pipe_is_closed(folder: Path) -> None:
     assert process.stderr.read() == ""
     assert process.wait(LONG) == 141
     process.stderr.close()
-    book.store.close()
+    memory_cluster.store.close()
 
 
-def test_colour_is_used_only_on_terminals_and_respects_no_color(book: MemoryCluster, ganger: Ganger) -> None:
-    plain = ganger.out("get", "pg", "--at", book.position)
-    words = ("get", "pg", "--at", book.position)
+def test_colour_is_used_only_on_terminals_and_respects_no_color(
+    memory_cluster: MemoryCluster, ganger: Ganger
+) -> None:
+    plain = ganger.out("get", "pg", "--at", memory_cluster.position)
+    words = ("get", "pg", "--at", memory_cluster.position)
 
     assert "\x1b[" not in plain
     assert "\x1b[31mUnschedulable" in terminal_output(*words)
@@ -299,7 +305,7 @@ CLUSTERS = ROOT / "examples" / "clusters"
     ],
 )
 def test_commands_do_not_import_modules_they_do_not_need(
-    book: MemoryCluster, words: list[str], spared: set[str]
+    memory_cluster: MemoryCluster, words: list[str], spared: set[str]
 ) -> None:
     assert not spared & modules_after(words)
 
@@ -336,7 +342,7 @@ def modules_after(words: list[str]) -> set[str]:
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="counts the threads in /proc")
-def test_a_command_that_reads_starts_no_threads(book: MemoryCluster) -> None:
+def test_a_command_that_reads_starts_no_threads(memory_cluster: MemoryCluster) -> None:
     counting = (
         "import atexit, os; atexit.register(lambda: print(len(os.listdir('/proc/self/task'))));"
         "from ganger.cli.main import main; main()"

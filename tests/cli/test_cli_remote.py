@@ -15,9 +15,9 @@ from support.running.threaded_server import listening, serving
 
 
 @pytest.fixture
-def server(book: MemoryCluster) -> Iterator[str]:
+def server(memory_cluster: MemoryCluster) -> Iterator[str]:
     """The URL of a server on the store in the current folder."""
-    with serving(book) as url:
+    with serving(memory_cluster) as url:
         yield url
 
 
@@ -25,10 +25,10 @@ def server(book: MemoryCluster) -> Iterator[str]:
 def library(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Path, str, str]]:
     """A folder with a store that is only read, its newest position, and the URL of a server on it."""
     place = tmp_path_factory.mktemp("library")
-    book = sample_cluster(place)
-    with serving(book, "library") as url:
-        yield place, book.position, url
-    book.store.close()
+    memory_cluster = sample_cluster(place)
+    with serving(memory_cluster, "library") as url:
+        yield place, memory_cluster.position, url
+    memory_cluster.store.close()
 
 
 @pytest.fixture
@@ -137,7 +137,7 @@ def test_reapplying_a_pvc_preserves_its_volume_name(server: str, ganger: Ganger)
 
 
 def test_apply_to_a_server_reports_each_change_and_honours_dry_run(
-    book: MemoryCluster, server: str, ganger: Ganger
+    memory_cluster: MemoryCluster, server: str, ganger: Ganger
 ) -> None:
     strange = pod("new")
     strange["spec"]["colour"] = "red"
@@ -163,7 +163,7 @@ def test_apply_to_a_server_reports_each_change_and_honours_dry_run(
 
 
 def test_delete_on_a_server_honours_dry_run_and_ignore_not_found(
-    book: MemoryCluster, server: str, ganger: Ganger
+    memory_cluster: MemoryCluster, server: str, ganger: Ganger
 ) -> None:
     words = ["delete", "pg/trainer", "pod/held", "no/n2", "--server", server]
 
@@ -251,7 +251,7 @@ def test_whatif_save_on_a_server_suggests_commands_with_that_server(server: str,
 
 
 def test_apply_to_a_server_writes_only_to_the_named_cluster(
-    book: MemoryCluster, server: str, ganger: Ganger
+    memory_cluster: MemoryCluster, server: str, ganger: Ganger
 ) -> None:
     manifest = yaml.safe_dump(node("n7"))
 
@@ -261,7 +261,7 @@ def test_apply_to_a_server_writes_only_to_the_named_cluster(
 
 
 def test_config_can_be_shown_set_and_validated_through_a_server(
-    book: MemoryCluster, server: str, ganger: Ganger
+    memory_cluster: MemoryCluster, server: str, ganger: Ganger
 ) -> None:
     before = ganger.out("config", "show")
     assert ganger.out("config", "show", "--server", server) == before
@@ -277,7 +277,7 @@ def test_config_can_be_shown_set_and_validated_through_a_server(
         assert result == (0, f"kubeschedulerconfiguration {change}\n", note)
     after = ganger.out("config", "show", "--server", server)
     assert after == before.replace("podMaxBackoffSeconds: 10\n", "podMaxBackoffSeconds: 60\n")
-    assert ganger.out("config", "show", "--server", server, "--at", book.position) == before
+    assert ganger.out("config", "show", "--server", server, "--at", memory_cluster.position) == before
     assert ganger.error(*words, stdin=yaml.safe_dump(document | {"extenders": [{}]})) == (
         "Error from server (Invalid): KubeSchedulerConfiguration is invalid: "
         "extenders: Forbidden: ganger calls no extenders"

@@ -26,8 +26,10 @@ from support.stores.waiting import wait_for
 
 
 @contextmanager
-def application_of(book: MemoryCluster) -> Iterator[ASGIApp]:
-    with closing(Clusters(book.store, "default", clock=lambda: book.clock, work=False)) as clusters:
+def application_of(memory_cluster: MemoryCluster) -> Iterator[ASGIApp]:
+    with closing(
+        Clusters(memory_cluster.store, "default", clock=lambda: memory_cluster.clock, work=False)
+    ) as clusters:
         yield application(clusters, "remote")
 
 
@@ -38,14 +40,14 @@ def files_in(folder: Path) -> set[str]:
 @pytest.mark.parametrize("is_pruned", [False, True])
 @pytest.mark.parametrize("window", ["", "--since 12", "--until 12", "--from 7 --to 14", "--since 9000d"])
 def test_export_from_a_server_equals_the_export_from_its_store(
-    ganger: Ganger, book: MemoryCluster, window: str, is_pruned: bool
+    ganger: Ganger, memory_cluster: MemoryCluster, window: str, is_pruned: bool
 ) -> None:
     if is_pruned:
         assert "the log continues 5 " in ganger.out("log", "prune", "--before", "7")
     local = ganger("log", "export", "file.zst", *window.split())
     expected = Path("file.zst").read_bytes()
     Path("file.zst").unlink()
-    with serving(book) as url:
+    with serving(memory_cluster) as url:
         assert ganger("log", "export", "file.zst", "--server", url, *window.split()) == local
         printed = ganger.out("log", "export", "--server", url, *window.split())
     assert Path("file.zst").read_bytes() == expected
@@ -55,10 +57,10 @@ def test_export_from_a_server_equals_the_export_from_its_store(
 
 @pytest.mark.parametrize("window", ["", "--since 12", "--since 7 --until 14"])
 def test_redacted_export_from_a_server_equals_that_from_its_store(
-    ganger: Ganger, book: MemoryCluster, window: str
+    ganger: Ganger, memory_cluster: MemoryCluster, window: str
 ) -> None:
     words = "log", "export", "--redact-key", "key.json", *window.split()
-    with serving(book) as url:
+    with serving(memory_cluster) as url:
         remote = ganger.out(*words, "--server", url)
     assert "trainer" not in remote
     assert "trainer" in Path("key.json").read_text()
@@ -67,21 +69,21 @@ def test_redacted_export_from_a_server_equals_that_from_its_store(
 
 @pytest.mark.parametrize("more", [[], ["--redact"]])
 def test_since_age_is_relative_to_the_servers_clock(
-    ganger: Ganger, book: MemoryCluster, more: list[str]
+    ganger: Ganger, memory_cluster: MemoryCluster, more: list[str]
 ) -> None:
-    before = int(book.position)
-    book.clock.advance_to(book.clock.now() + 3 * 3600 * SECOND)
-    book.apply(pod("late"))
-    with serving(book) as url:
+    before = int(memory_cluster.position)
+    memory_cluster.clock.advance_to(memory_cluster.clock.now() + 3 * 3600 * SECOND)
+    memory_cluster.apply(pod("late"))
+    with serving(memory_cluster) as url:
         header = ganger.out("log", "export", "--server", url, "--since", "2h", *more).partition("\n")[0]
     assert json.loads(header)["firstPosition"] == before + 1
 
 
 def test_only_a_reader_of_all_namespaces_gets_the_log(
-    ganger: Ganger, book: MemoryCluster, folder: Path, monkeypatch: pytest.MonkeyPatch
+    ganger: Ganger, memory_cluster: MemoryCluster, folder: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     tokens = write_tokens(folder, ada={"namespaces": ["default"]}, root={"namespaces": ["*"]})
-    with application_of(book) as app, listening(app) as url:
+    with application_of(memory_cluster) as app, listening(app) as url:
         app.state.policy = AccessPolicy(TokenFile(tokens, "default"))
         monkeypatch.setenv("GANGER_TOKEN", token_of("ada"))
         refusal = ganger.error("log", "export", "log.jsonl", "--server", url)
@@ -95,7 +97,7 @@ def test_only_a_reader_of_all_namespaces_gets_the_log(
 @pytest.mark.parametrize("more", [[], ["--redact"]])
 @pytest.mark.parametrize("fault", ["cut", "ended early", "changed"])
 def test_truncated_or_corrupt_download_leaves_the_existing_file_intact(
-    ganger: Ganger, book: MemoryCluster, folder: Path, fault: str, more: list[str]
+    ganger: Ganger, memory_cluster: MemoryCluster, folder: Path, fault: str, more: list[str]
 ) -> None:
     log = ganger.out("log", "export").encode()
     body = log.replace(b"big-0", b"big-9") if fault == "changed" else b"".join(log.splitlines(True)[:-1])
@@ -116,7 +118,7 @@ def test_truncated_or_corrupt_download_leaves_the_existing_file_intact(
 @pytest.mark.parametrize("more", [[], ["--redact"]])
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_export_interrupted_by_a_signal_leaves_no_partial_file(
-    ganger: Ganger, book: MemoryCluster, folder: Path, number: int, more: list[str]
+    ganger: Ganger, memory_cluster: MemoryCluster, folder: Path, number: int, more: list[str]
 ) -> None:
     log = ganger.out("log", "export").encode()
     (own := folder / "own").mkdir()
@@ -135,9 +137,9 @@ def test_export_interrupted_by_a_signal_leaves_no_partial_file(
 
 
 def test_server_without_the_export_route_is_reported_as_too_old(
-    ganger: Ganger, book: MemoryCluster, folder: Path
+    ganger: Ganger, memory_cluster: MemoryCluster, folder: Path
 ) -> None:
-    with application_of(book) as app:
+    with application_of(memory_cluster) as app:
 
         async def older(scope: Scope, receive: Receive, send: Send) -> None:
             await app({**scope, "path": scope["path"].replace("/export", "/unknown")}, receive, send)

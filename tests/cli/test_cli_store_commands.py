@@ -28,16 +28,18 @@ steps:
 """
 
 
-def test_queue_output_matches_the_golden_file(book: MemoryCluster, ganger: Ganger, golden: Golden) -> None:
-    golden("queue", ganger.out("queue", "--at", book.position))
+def test_queue_output_matches_the_golden_file(
+    memory_cluster: MemoryCluster, ganger: Ganger, golden: Golden
+) -> None:
+    golden("queue", ganger.out("queue", "--at", memory_cluster.position))
 
 
 def test_queue_json_lists_waiters_with_subqueue_position_and_due_time(
-    book: MemoryCluster, ganger: Ganger
+    memory_cluster: MemoryCluster, ganger: Ganger
 ) -> None:
-    line = json.loads(ganger.out("queue", "-o", "json", "--at", book.position))
+    line = json.loads(ganger.out("queue", "-o", "json", "--at", memory_cluster.position))
 
-    assert line["position"] == int(book.position)
+    assert line["position"] == int(memory_cluster.position)
     waiters = [(each["entity"], each["lane"], each["place"]) for each in line["waiters"]]
     assert waiters == [
         ("PodGroup/default/big", "backoff", 1),
@@ -48,11 +50,11 @@ def test_queue_json_lists_waiters_with_subqueue_position_and_due_time(
 
 
 def test_queue_at_a_later_time_shows_expired_backoff_as_unschedulable(
-    book: MemoryCluster, ganger: Ganger
+    memory_cluster: MemoryCluster, ganger: Ganger
 ) -> None:
     later = json.loads(ganger.out("queue", "-o", "json", "--at", "2026-01-01T00:05:00Z"))
 
-    assert later["position"] == int(book.position)
+    assert later["position"] == int(memory_cluster.position)
     assert later["waiters"][0]["lane"] == "unschedulable"
 
 
@@ -77,7 +79,7 @@ def test_empty_queue_prints_a_note_on_stderr_and_exits_0(folder: Path, ganger: G
     ],
 )
 def test_why_prints_the_verdict_and_exits_0_only_if_scheduled(
-    book: MemoryCluster, ganger: Ganger, words: list[str], code: int, verdict: str
+    memory_cluster: MemoryCluster, ganger: Ganger, words: list[str], code: int, verdict: str
 ) -> None:
     result = ganger("why", *words)
 
@@ -85,20 +87,26 @@ def test_why_prints_the_verdict_and_exits_0_only_if_scheduled(
     assert result.out.splitlines()[0].partition(": ")[0].removesuffix(", and cannot start") == verdict
 
 
-def test_why_json_at_level_0_is_a_subset_of_the_default_level(book: MemoryCluster, ganger: Ganger) -> None:
-    brief = json.loads(ganger("why", "pg/big", "-o", "json", "--level", "0", "--at", book.position).out)
-    whole = json.loads(ganger("why", "pg/big", "-o", "json", "--at", book.position).out)
+def test_why_json_at_level_0_is_a_subset_of_the_default_level(
+    memory_cluster: MemoryCluster, ganger: Ganger
+) -> None:
+    brief = json.loads(
+        ganger("why", "pg/big", "-o", "json", "--level", "0", "--at", memory_cluster.position).out
+    )
+    whole = json.loads(ganger("why", "pg/big", "-o", "json", "--at", memory_cluster.position).out)
 
     assert brief["object"] == {"kind": "PodGroup", "namespace": "default", "name": "big", "uid": "uid-6"}
-    assert brief["at"] == {"position": int(book.position), "time": "2026-01-01T00:01:00.000000Z"}
+    assert brief["at"] == {"position": int(memory_cluster.position), "time": "2026-01-01T00:01:00.000000Z"}
     (short,), (long,) = brief.pop("findings"), whole.pop("findings")
     assert whole | brief == whole
     assert (short["summary"], short["clauses"]) == (long["summary"], long["clauses"][:1])  # without the users
     assert whole["quorum"]["minCount"] == 2
 
 
-def test_why_lists_remedies_unless_the_deadline_is_zero(book: MemoryCluster, ganger: Ganger) -> None:
-    words = ("why", "pg/big", "-o", "json", "--at", book.position, "--deadline")
+def test_why_lists_remedies_unless_the_deadline_is_zero(
+    memory_cluster: MemoryCluster, ganger: Ganger
+) -> None:
+    words = ("why", "pg/big", "-o", "json", "--at", memory_cluster.position, "--deadline")
     found = json.loads(ganger(*words, "60s").out)
     none = json.loads(ganger(*words, "0").out)
 
@@ -179,7 +187,7 @@ def test_why_lists_remedies_unless_the_deadline_is_zero(book: MemoryCluster, gan
     ],
 )
 def test_commands_reject_unknown_objects_and_invalid_arguments(
-    book: MemoryCluster, ganger: Ganger, words: list[str], error: str
+    memory_cluster: MemoryCluster, ganger: Ganger, words: list[str], error: str
 ) -> None:
     assert ganger.error(*words).startswith(error)
 
@@ -198,14 +206,14 @@ def test_commands_reject_unknown_objects_and_invalid_arguments(
     ],
 )
 def test_history_is_filtered_by_since_until_and_limit(
-    book: MemoryCluster, ganger: Ganger, options: list[str], positions: list[int]
+    memory_cluster: MemoryCluster, ganger: Ganger, options: list[str], positions: list[int]
 ) -> None:
     entries = json.loads(ganger.out("history", "pg", "big", "-o", "json", *options))
 
     assert [entry["position"] for entry in entries] == positions
 
 
-def test_history_and_why_still_work_for_a_deleted_pod(book: MemoryCluster, ganger: Ganger) -> None:
+def test_history_and_why_still_work_for_a_deleted_pod(memory_cluster: MemoryCluster, ganger: Ganger) -> None:
     ganger.out("delete", "pod", "held")
 
     assert "PodDeleted" in ganger.out("history", "pod", "held")
@@ -214,21 +222,23 @@ def test_history_and_why_still_work_for_a_deleted_pod(book: MemoryCluster, gange
     assert ganger("why", "pod", "held").code == 1
 
 
-def test_replay_of_an_intact_log_reports_the_same_head_hash(book: MemoryCluster, ganger: Ganger) -> None:
+def test_replay_of_an_intact_log_reports_the_same_head_hash(
+    memory_cluster: MemoryCluster, ganger: Ganger
+) -> None:
     lines = ganger.out("replay").splitlines()
 
-    assert lines[0] == f"{book.position} events replayed, 3 attempts decided again"
-    assert lines[1] == f"same: the head hash is {book.cluster.log.head().hash.hex()}"
+    assert lines[0] == f"{memory_cluster.position} events replayed, 3 attempts decided again"
+    assert lines[1] == f"same: the head hash is {memory_cluster.cluster.log.head().hash.hex()}"
 
 
 def test_diverging_replay_prints_recorded_and_recomputed_values(folder: Path, ganger: Ganger) -> None:
-    book = MemoryCluster(folder).apply(node("n1"), node("n2"), pod("a"))
+    memory_cluster = MemoryCluster(folder).apply(node("n1"), node("n2"), pod("a"))
     binding = PodBound(node="n2", pod="default/a", uid="uid-3")
     from ganger.domain.scheduling.cycle import decide
 
-    decision = decide(book.cluster.state, book.clock.now())
+    decision = decide(memory_cluster.cluster.state, memory_cluster.clock.now())
     assert decision is not None
-    book.cluster.append([decision.payloads[0], binding], actor="scheduler")
+    memory_cluster.cluster.append([decision.payloads[0], binding], actor="scheduler")
 
     result = ganger("replay")
 
@@ -246,9 +256,9 @@ def test_diverging_replay_prints_recorded_and_recomputed_values(folder: Path, ga
 
 @pytest.mark.parametrize("name", ["log.jsonl", "log.jsonl.zst", "-"])
 def test_exported_log_imports_into_a_new_cluster_with_the_same_head(
-    book: MemoryCluster, ganger: Ganger, name: str
+    memory_cluster: MemoryCluster, ganger: Ganger, name: str
 ) -> None:
-    line = f"{book.position} {book.cluster.log.head().hash.hex()}\n"
+    line = f"{memory_cluster.position} {memory_cluster.cluster.log.head().hash.hex()}\n"
     out = ganger("log", "export", name)
 
     assert (out.code, out.err) == (0, "" if name == "-" else f"{name}: {line}")
@@ -263,10 +273,10 @@ def test_exported_log_imports_into_a_new_cluster_with_the_same_head(
 
 
 def test_verify_run_and_replay_report_the_position_of_a_corrupt_event(
-    book: MemoryCluster, ganger: Ganger
+    memory_cluster: MemoryCluster, ganger: Ganger
 ) -> None:
-    with book.store.writing() as connection:
-        line = book.cluster.log.get(4).line.replace(b"trainer-0", b"trainer-7")
+    with memory_cluster.store.writing() as connection:
+        line = memory_cluster.cluster.log.get(4).line.replace(b"trainer-0", b"trainer-7")
         connection.exec_driver_sql("UPDATE events SET line = ? WHERE position = 4", (line,))
 
     broken = ganger("log", "verify")
@@ -417,7 +427,7 @@ def test_a_trace_is_simulated_into_the_store(folder: Path, ganger: Ganger, golde
     assert "not empty" in ganger.error("simulate", "trace")
 
 
-def test_a_damaged_log_is_not_exported_in_part(book: MemoryCluster, ganger: Ganger) -> None:
+def test_a_damaged_log_is_not_exported_in_part(memory_cluster: MemoryCluster, ganger: Ganger) -> None:
     with sqlite3.connect("ganger.db") as connection:
         connection.execute("UPDATE events SET line = X'7B7D' WHERE position = 3")
 
@@ -425,7 +435,9 @@ def test_a_damaged_log_is_not_exported_in_part(book: MemoryCluster, ganger: Gang
     assert not list(Path().glob("*whole.log"))
 
 
-def test_log_export_writes_into_a_fifo_without_replacing_it(book: MemoryCluster, ganger: Ganger) -> None:
+def test_log_export_writes_into_a_fifo_without_replacing_it(
+    memory_cluster: MemoryCluster, ganger: Ganger
+) -> None:
     os.mkfifo("pipe")
     reader = os.open("pipe", os.O_RDONLY | os.O_NONBLOCK)
     ganger("log", "export", "pipe")
@@ -437,7 +449,7 @@ def test_log_export_writes_into_a_fifo_without_replacing_it(book: MemoryCluster,
 
 
 def test_log_export_writes_through_a_symlink_without_replacing_it(
-    book: MemoryCluster, ganger: Ganger, folder: Path
+    memory_cluster: MemoryCluster, ganger: Ganger, folder: Path
 ) -> None:
     (folder / "archive").mkdir()
     Path("link.jsonl.zst").symlink_to("archive/today.zst")

@@ -58,7 +58,7 @@ def test_store_and_cluster_flags_work_before_and_after_every_command(
 
 
 def test_output_is_the_same_with_store_flags_before_or_after_the_command(
-    ganger: Ganger, book: MemoryCluster
+    ganger: Ganger, memory_cluster: MemoryCluster
 ) -> None:
     source = "--store", "s.db", "--cluster", "lab"
     ganger.out("log", "import", "-", *source, stdin=ganger.out("log", "export"))
@@ -100,7 +100,9 @@ def test_kubectl_plugin_requires_a_stores_cluster_flag_before_the_command(
     assert "put --cluster before the command" in capsys.readouterr().err
 
 
-def test_ui_shows_a_store_and_changes_nothing(ganger: Ganger, book: MemoryCluster, folder: Path) -> None:
+def test_ui_shows_a_store_and_changes_nothing(
+    ganger: Ganger, memory_cluster: MemoryCluster, folder: Path
+) -> None:
     source = "--store", str(folder / "s.db"), "--cluster", "lab"
     ganger.out("log", "import", "-", *source, stdin=ganger.out("log", "export"))
     before = (folder / "s.db").read_bytes()
@@ -120,7 +122,7 @@ def test_ui_creates_no_store(ganger: Ganger, folder: Path) -> None:
 
 
 def test_ui_on_a_store_rejects_unknown_cluster_and_namespace_flag(
-    ganger: Ganger, book: MemoryCluster
+    ganger: Ganger, memory_cluster: MemoryCluster
 ) -> None:
     assert "cluster 'lab' does not exist" in ganger.error("ui", "--cluster", "lab")
     assert "-n is for a running cluster" in ganger.error("ui", "--store", "ganger.db", "-n", "team")

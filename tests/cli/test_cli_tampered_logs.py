@@ -46,11 +46,11 @@ class Events(list[Event]):
 @pytest.fixture(scope="module")
 def events(tmp_path_factory: pytest.TempPathFactory) -> Events:
     """A log with events of all types but one: gangs, a tree, preemption, and whatever can be deleted."""
-    book = MemoryCluster(tmp_path_factory.mktemp("log"))
-    book.cluster.configure(
+    memory_cluster = MemoryCluster(tmp_path_factory.mktemp("log"))
+    memory_cluster.cluster.configure(
         configuration(profiles=[{"schedulerName": "default-scheduler"}], podMaxBackoffSeconds=9)
     )
-    book.apply(
+    memory_cluster.apply(
         {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "team-a", "labels": {"a": "b"}}},
         priority_class("high", 1000),
         budget("keep", labels={"app": "x"}, minAvailable=1),
@@ -63,20 +63,20 @@ def events(tmp_path_factory: pytest.TempPathFactory) -> Events:
         pod("held", gates=["example.com/quota"]),
         pod("short", namespace="team-a", annotations={"ganger.dev/run-seconds": "20"}),
     )
-    book.wait(60)
+    memory_cluster.wait(60)
     urgent = [pod(f"urgent-{n}", gpu=4, group="urgent", priorityClassName="high") for n in range(2)]
-    book.apply(group("urgent", 2, priorityClassName="high"), *urgent).wait(60)
-    book.apply(
+    memory_cluster.apply(group("urgent", 2, priorityClassName="high"), *urgent).wait(60)
+    memory_cluster.apply(
         composite("tree", 2, **topology_constraint("zone")),
         *group_with_pods("left", 1, [1], parent="tree", **topology_constraint("rack")),
         *group_with_pods("right", 2, [1, 9], parent="tree"),
     )
-    book.wait(30)
+    memory_cluster.wait(30)
     gone = ("podgroup", "default/few"), ("node", "n2"), ("namespace", "team-a"), ("pdb", "default/keep")
-    book.cluster.delete([(kind_named(kind), key) for kind, key in gone])
-    book.apply(node("n1", cpu="9", gpu=8, labels={"zone": "a"})).wait(30)
-    found = Events(json.loads(event.line) for event in book.cluster.log.read())
-    book.store.close()
+    memory_cluster.cluster.delete([(kind_named(kind), key) for kind, key in gone])
+    memory_cluster.apply(node("n1", cpu="9", gpu=8, labels={"zone": "a"})).wait(30)
+    found = Events(json.loads(event.line) for event in memory_cluster.cluster.log.read())
+    memory_cluster.store.close()
     return found
 
 

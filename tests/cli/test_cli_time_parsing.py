@@ -81,7 +81,7 @@ def test_time_option_rejects_impossible_future_and_unknown_times(text: str, told
 
 @pytest.mark.parametrize("zone", ["Europe/Berlin"], indirect=True)
 def test_at_with_a_local_time_prints_the_assumed_time_zone(
-    ganger: Ganger, book: MemoryCluster, zone: None
+    ganger: Ganger, memory_cluster: MemoryCluster, zone: None
 ) -> None:
     told = ganger("get", "pods", "--at", "2026-01-01 01:01", "-o", "name")
     assert told.err == "2026-01-01 01:01 is 2026-01-01 01:01 CET\n"

@@ -14,9 +14,9 @@ def under(parent: str) -> dict[str, str]:
 
 
 @pytest.fixture
-def trees(book: MemoryCluster) -> MemoryCluster:
+def trees(memory_cluster: MemoryCluster) -> MemoryCluster:
     """A tree that lacks a Pod, a PodGroup whose parent is missing, and one below a ring."""
-    book.apply(
+    memory_cluster.apply(
         composite("serve", 2),
         composite("prefill", 1, **under("serve")),
         group("head", 1, **under("serve")),
@@ -30,7 +30,7 @@ def trees(book: MemoryCluster) -> MemoryCluster:
         group("chick", 1, **under("hen")),
         pod("chick-0", group="chick"),
     )
-    return book
+    return memory_cluster
 
 
 @pytest.mark.sampled(every=3)

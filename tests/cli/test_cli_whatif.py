@@ -20,7 +20,7 @@ def more(folder: Path) -> str:
 
 
 def test_whatif_at_a_past_position_prints_golden_differences(
-    book: MemoryCluster, ganger: Ganger, golden: Golden, more: str
+    memory_cluster: MemoryCluster, ganger: Ganger, golden: Golden, more: str
 ) -> None:
     found = ganger("whatif", "--at", "5", "-f", more, "--delete", "pod/trainer-0")
 
@@ -29,13 +29,13 @@ def test_whatif_at_a_past_position_prints_golden_differences(
 
 
 def test_whatif_adding_a_node_at_the_log_end_prints_golden_output(
-    book: MemoryCluster, ganger: Ganger, golden: Golden, more: str
+    memory_cluster: MemoryCluster, ganger: Ganger, golden: Golden, more: str
 ) -> None:
     golden("whatif", ganger("whatif", "--at", NOW, "-f", more).out)
 
 
 def test_whatif_shows_the_preemption_caused_by_a_high_priority_pod(
-    book: MemoryCluster, ganger: Ganger, golden: Golden, folder: Path
+    memory_cluster: MemoryCluster, ganger: Ganger, golden: Golden, folder: Path
 ) -> None:
     high = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": {"name": "high"}}
     vip = pod("vip", gpu=8, priorityClassName="high")
@@ -46,7 +46,7 @@ def test_whatif_shows_the_preemption_caused_by_a_high_priority_pod(
 
 @pytest.mark.parametrize("name", ["node", "node-before-its-pods-end"])
 def test_whatif_deleting_a_node_reports_its_gang_as_affected(
-    book: MemoryCluster, ganger: Ganger, golden: Golden, name: str
+    memory_cluster: MemoryCluster, ganger: Ganger, golden: Golden, name: str
 ) -> None:
     span = [] if name == "node" else ["--for", "10s"]
     found = ganger("whatif", "--at", NOW, "--delete", "node/n1", *span)
@@ -56,13 +56,13 @@ def test_whatif_deleting_a_node_reports_its_gang_as_affected(
 
 
 def test_whatif_reports_podgroups_and_composites_falling_below_minimum(
-    book: MemoryCluster, ganger: Ganger
+    memory_cluster: MemoryCluster, ganger: Ganger
 ) -> None:
     below = {
         "parentCompositePodGroupName": "tree",
         "workloadRef": {"workloadName": "job", "templateName": "a"},
     }
-    book.apply(
+    memory_cluster.apply(
         node("n4"),
         node("n5"),
         composite("tree", 2),
@@ -81,7 +81,7 @@ def test_whatif_reports_podgroups_and_composites_falling_below_minimum(
 
 
 def test_whatif_reports_pods_that_a_noexecute_taint_would_evict(
-    book: MemoryCluster, ganger: Ganger, golden: Golden, folder: Path
+    memory_cluster: MemoryCluster, ganger: Ganger, golden: Golden, folder: Path
 ) -> None:
     tainted = node("n1", gpu=8, labels={"zone": "a"}, taints=[{"key": "broken", "effect": "NoExecute"}])
     (folder / "n1.yaml").write_text(yaml.safe_dump(tainted))
@@ -92,7 +92,7 @@ def test_whatif_reports_pods_that_a_noexecute_taint_would_evict(
 
 
 def test_whatif_without_changes_reports_no_difference_and_exits_0(
-    book: MemoryCluster, ganger: Ganger, golden: Golden
+    memory_cluster: MemoryCluster, ganger: Ganger, golden: Golden
 ) -> None:
     found = ganger("whatif", "--at", NOW)
 
@@ -101,13 +101,13 @@ def test_whatif_without_changes_reports_no_difference_and_exits_0(
 
 
 def test_whatif_reports_being_cut_off_by_its_deadline(
-    book: MemoryCluster, ganger: Ganger, golden: Golden, more: str
+    memory_cluster: MemoryCluster, ganger: Ganger, golden: Golden, more: str
 ) -> None:
     golden("whatif-cut-off", ganger("whatif", "--at", NOW, "-f", more, "--deadline", "0").out)
 
 
 def test_whatif_json_lists_changes_fork_point_and_differences(
-    book: MemoryCluster, ganger: Ganger, folder: Path, more: str
+    memory_cluster: MemoryCluster, ganger: Ganger, folder: Path, more: str
 ) -> None:
     (folder / "gone").mkdir()
     (folder / "gone" / "big.yaml").write_text(yaml.safe_dump(pod("big-0")))
@@ -115,14 +115,14 @@ def test_whatif_json_lists_changes_fork_point_and_differences(
 
     told = json.loads(found.out)
     assert told["changes"] == ["Pod/default/big-0 deleted", "Node/n3 created"]
-    assert told["fork"] == {"position": int(book.position), "time": "2026-01-01T00:01:30.000000Z"}
+    assert told["fork"] == {"position": int(memory_cluster.position), "time": "2026-01-01T00:01:30.000000Z"}
     assert told["until"] == "2026-01-01T00:02:30.000000Z"
     (big,) = told["differences"]
     assert (big["entity"], big["with"]["pods"]) == ("PodGroup/default/big", 1)
 
 
 def test_whatif_lists_a_new_scheduler_config_as_a_change(
-    book: MemoryCluster, ganger: Ganger, folder: Path
+    memory_cluster: MemoryCluster, ganger: Ganger, folder: Path
 ) -> None:
     document = {
         "apiVersion": "kubescheduler.config.k8s.io/v1",
@@ -137,7 +137,7 @@ def test_whatif_lists_a_new_scheduler_config_as_a_change(
 
 
 def test_whatif_save_stores_the_fork_as_a_new_queryable_cluster(
-    book: MemoryCluster, ganger: Ganger, more: str
+    memory_cluster: MemoryCluster, ganger: Ganger, more: str
 ) -> None:
     found = ganger("whatif", "--at", "5", "-f", more, "--save", "try")
 
@@ -164,7 +164,7 @@ def test_whatif_save_stores_the_fork_as_a_new_queryable_cluster(
     ],
 )
 def test_whatif_rejects_invalid_options_and_manifests(
-    book: MemoryCluster, ganger: Ganger, folder: Path, words: list[str], told: str
+    memory_cluster: MemoryCluster, ganger: Ganger, folder: Path, words: list[str], told: str
 ) -> None:
     (folder / "wrong.yaml").write_text(yaml.safe_dump(node("N")))
     (folder / "two.yaml").write_text(yaml.safe_dump_all([node("a"), node("b")]))
@@ -174,7 +174,7 @@ def test_whatif_rejects_invalid_options_and_manifests(
 
 @pytest.mark.parametrize("at", [pytest.param([], id="now"), pytest.param(["--at", NOW], id="in the past")])
 def test_whatif_accepts_a_manifest_with_foreign_uid_and_resource_version(
-    book: MemoryCluster, ganger: Ganger, folder: Path, at: list[str]
+    memory_cluster: MemoryCluster, ganger: Ganger, folder: Path, at: list[str]
 ) -> None:
     changed = node("n1", gpu=8)
     changed["metadata"] |= {"resourceVersion": "7351", "uid": "90bc6412-b19d-4948-9799-d03d4b94ac06"}
@@ -199,7 +199,7 @@ def test_whatif_on_a_dump_gives_the_waiting_reason_after_the_change(ganger: Gang
 
 
 def test_dump_passed_with_f_is_applied_with_a_hint_to_use_from(
-    book: MemoryCluster, ganger: Ganger, folder: Path
+    memory_cluster: MemoryCluster, ganger: Ganger, folder: Path
 ) -> None:
     dump = [node("n3", gpu=8), pod("old", nodeName="n3")]
     (folder / "dump.yaml").write_text(yaml.safe_dump_all(dump))

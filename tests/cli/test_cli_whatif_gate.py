@@ -167,20 +167,20 @@ def test_library_whatif_cannot_tell_whether_an_unknown_kind_starts(folder):
         assert [(each.kind, each.starts) for each in cluster.whatif(MODEL).submitted] == [("Model", None)]
 
 
-def test_require_start_exits_0_1_or_2_with_a_ganger_server(ask, book):
-    with serving(book) as url:
+def test_require_start_exits_0_1_or_2_with_a_ganger_server(ask, memory_cluster):
+    with serving(memory_cluster) as url:
         codes = [ask([each], "--require-start", "--server", url).code for each in (job(gpus=0), job(gpus=99))]
         unknown = ask([MODEL], "--require-start", "--server", url)
     assert (*codes, unknown.code) == (0, 1, 2)
     assert unknown.out.startswith("Cannot tell whether Model default/owl")
 
 
-def test_require_start_understands_the_response_of_an_older_server(ask, book, monkeypatch):
+def test_require_start_understands_the_response_of_an_older_server(ask, memory_cluster, monkeypatch):
     old = json.loads(ask([job(pods=3)], "-o", "json").out)
     fields = ("kind", "namespace", "name", "starts", "findings")
     old["submitted"] = [{name: each[name] for name in fields} for each in old["submitted"]]
     monkeypatch.setattr(Client, "whatif", lambda *_: msgspec.convert(old, library.WhatIf))
-    with serving(book) as url:
+    with serving(memory_cluster) as url:
         assert ask([job(pods=3)], "--require-start", "--server", url).code == 1
         old["complete"] = False
         assert ask([job(pods=3)], "--require-start", "--server", url).code == 2

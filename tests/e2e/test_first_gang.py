@@ -14,7 +14,7 @@ import pytest
 from support.commands.forking import search_path
 from support.commands.serving import Server, serving
 from support.paths import REPO
-from support.running.api_world import BOOK, PODS
+from support.running.api_world import GANGER_V1, PODS
 from support.stores.waiting import wait_for
 from support.suite.golden import GoldenBlock
 
@@ -26,7 +26,7 @@ FOR_SQLITE, FOR_POSTGRESQL = re.findall(r"^```sql\n(.*?)^```$", PAGE.read_text()
 
 def is_at_rest(server: Server) -> bool:
     """Return True once no attempt is due, and each bound Pod runs."""
-    lanes = {each["lane"] for each in server.get(f"{BOOK}/queue")["waiters"]}
+    lanes = {each["lane"] for each in server.get(f"{GANGER_V1}/queue")["waiters"]}
     bound = [each for each in server.get(PODS)["items"] if each["spec"].get("nodeName")]
     return not lanes & {"active", "backoff"} and all(each["status"]["phase"] == "Running" for each in bound)
 

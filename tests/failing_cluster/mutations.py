@@ -33,7 +33,7 @@ def namespaces_take_no_turns(patch: pytest.MonkeyPatch) -> None:
     for module in (candidates, contenders, holds):
         patch.setattr(
             module,
-            "turn_to_hold",
+            "hold_order_key",
             lambda _, each: (-each.priority, not each.is_short, each.timestamp, each.arrival),
         )
 

@@ -131,7 +131,7 @@ def test_each_timeline_sample_equals_totals_of_state_at_its_position(
     live = Live(sqlite_store)
     play_random_hours(live, seed)
     last = live.cluster.state.at
-    assert len(live.cluster.past_totals.kept(1, live.position, every=SAMPLE_INTERVAL_US)) > 5
+    assert len(live.cluster.past_totals.load_samples(1, live.position, every=SAMPLE_INTERVAL_US)) > 5
     random = Random(seed)
     for _ in range(8):
         begin, end = sorted(random.randint(VIRTUAL_START_US, last) for _ in "ab")
@@ -149,11 +149,11 @@ def test_each_timeline_sample_equals_totals_of_state_at_its_position(
 
 def test_timeline_caches_the_totals_it_computes_for_a_gap_in_the_log(live: Live) -> None:
     live.wait(3 * 3600).apply(pod("late", gpu=1))
-    assert live.cluster.past_totals.kept(1, live.position, every=SAMPLE_INTERVAL_US) == []
+    assert live.cluster.past_totals.load_samples(1, live.position, every=SAMPLE_INTERVAL_US) == []
 
     build_timeline(live.cluster)
 
-    *_, kept = live.cluster.past_totals.kept(1, live.position, every=SAMPLE_INTERVAL_US)
+    *_, kept = live.cluster.past_totals.load_samples(1, live.position, every=SAMPLE_INTERVAL_US)
     assert (kept.at, kept.next_at) == (
         VIRTUAL_START_US + 10 * SECOND,
         VIRTUAL_START_US + (3 * 3600 + 10) * SECOND,
@@ -174,7 +174,7 @@ def test_first_open_of_a_log_caches_correct_totals_samples(
 
     opened = Live(sqlite_store)
 
-    kept = opened.cluster.past_totals.kept(1, opened.position, every=SAMPLE_INTERVAL_US)
+    kept = opened.cluster.past_totals.load_samples(1, opened.position, every=SAMPLE_INTERVAL_US)
     assert len(kept) > 5
     assert all(each.totals == totals_of(opened.cluster.state_at(each.position)) for each in kept)
 
@@ -182,7 +182,7 @@ def test_first_open_of_a_log_caches_correct_totals_samples(
 def test_cached_sample_with_digest_of_another_log_is_ignored(live: Live) -> None:
     live.wait(3600).apply(pod("late", gpu=1)).wait(10)
     before = build_timeline(live.cluster)
-    *_, kept = live.cluster.past_totals.kept(1, live.position, every=SAMPLE_INTERVAL_US)
+    *_, kept = live.cluster.past_totals.load_samples(1, live.position, every=SAMPLE_INTERVAL_US)
     wrong = kept._replace(totals=Totals({}, 9, 9, 9, 9))
     live.cluster.past_totals.save_samples([wrong])
     assert build_timeline(live.cluster) != before  # it is believed as long as it belongs to this log
@@ -198,7 +198,7 @@ def test_cluster_with_few_events_caches_no_totals_samples(live: Live) -> None:
         live.wait(600).apply(pod(f"p{each}"))
 
     assert live.position < MIN_EVENTS_PER_SAMPLE
-    assert live.cluster.past_totals.kept(1, live.position, every=SAMPLE_INTERVAL_US) == []
+    assert live.cluster.past_totals.load_samples(1, live.position, every=SAMPLE_INTERVAL_US) == []
 
 
 # Which time

@@ -1,3 +1,3 @@
-from tests.cli.conftest import book, folder, ganger
+from tests.cli.conftest import cluster, folder, ganger
 
-__all__ = ["book", "folder", "ganger"]
+__all__ = ["cluster", "folder", "ganger"]

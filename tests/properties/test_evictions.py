@@ -67,26 +67,26 @@ class RandomChanges:
         self._random = random
         self._rules = rules
         self._numbers = count()
-        self.book = MemoryCluster(*map(_priority_class, CLASSES), *(self._node(name) for name in NODES))
+        self.cluster = MemoryCluster(*map(_priority_class, CLASSES), *(self._node(name) for name in NODES))
 
     def make_change(self) -> None:
-        random, book = self._random, self.book
+        random, cluster = self._random, self.cluster
         match random.randrange(9):
             case 0 | 1 | 2:
-                book.apply(self._gang())
+                cluster.apply(self._gang())
             case 3 | 4:
-                book.apply([self._pod(random.choice(list(CLASSES)))])
-            case 5 if book.state.pods:
-                book.delete("Pod", random.choice(sorted(book.state.pods)))
+                cluster.apply([self._pod(random.choice(list(CLASSES)))])
+            case 5 if cluster.state.pods:
+                cluster.delete("Pod", random.choice(sorted(cluster.state.pods)))
             case 6:
-                book.apply([self._node(random.choice(NODES))])
-            case 7 if len(book.state.node_records) > 1:
-                book.delete("Node", random.choice(sorted(book.state.node_records)))
+                cluster.apply([self._node(random.choice(NODES))])
+            case 7 if len(cluster.state.node_records) > 1:
+                cluster.delete("Node", random.choice(sorted(cluster.state.node_records)))
             case 8:
                 name = f"b{next(self._numbers)}"
-                book.apply([_budget(name, random.choice("xy"), random.choice([1, 2, "50%"]))])
+                cluster.apply([_budget(name, random.choice("xy"), random.choice([1, 2, "50%"]))])
             case _:
-                book.wait(random.choice([1, 7]))
+                cluster.wait(random.choice([1, 7]))
 
     def _node(self, name: str) -> Manifest:
         cpu, slots = self._random.choice(["2", "3", "4"]), self._random.choice([3, 110])
@@ -140,24 +140,27 @@ def _check_eviction(before: State, decision: Decision, after: State, now: int) -
         check_preemption_helps(after, attempt, now)
 
 
-def _decide_all(book: MemoryCluster) -> None:
-    book.run_kubelet_and_controllers()
+def _decide_all(cluster: MemoryCluster) -> None:
+    cluster.run_kubelet_and_controllers()
     while True:
-        before = copy_state(book.state)
-        decision = book.cycle()
+        before = copy_state(cluster.state)
+        decision = cluster.cycle()
         if decision is None:
             return
-        _check_eviction(before, decision, book.state, book.now)
+        _check_eviction(before, decision, cluster.state, cluster.now)
 
 
-def _settle(book: MemoryCluster) -> None:
+def _settle(cluster: MemoryCluster) -> None:
     while True:
-        _decide_all(book)
-        moments: Sequence[int | None] = (book.kubelet.next_due(book.state), book.state.queue.next_due_time())
+        _decide_all(cluster)
+        moments: Sequence[int | None] = (
+            cluster.kubelet.next_due(cluster.state),
+            cluster.state.queue.next_due_time(),
+        )
         due = min((moment for moment in moments if moment is not None), default=None)
         if due is None:
             return
-        book.now = max(book.now, due)
+        cluster.now = max(cluster.now, due)
 
 
 def check_crowded_cluster(random: Random, steps: int, rules: float) -> MemoryCluster:
@@ -165,14 +168,16 @@ def check_crowded_cluster(random: Random, steps: int, rules: float) -> MemoryClu
     for _ in range(steps):
         pods_on_nodes.make_change()
         if random.random() < 0.6:
-            _decide_all(pods_on_nodes.book)
+            _decide_all(pods_on_nodes.cluster)
         if random.random() < 0.3:
-            _settle(pods_on_nodes.book)
-            assert missed_retries(pods_on_nodes.book.state, pods_on_nodes.book.now) == []
-    _settle(pods_on_nodes.book)
-    assert missed_retries(pods_on_nodes.book.state, pods_on_nodes.book.now) == []
-    assert encode_state(pods_on_nodes.book.state) == encode_state(fold(State(), pods_on_nodes.book.events))
-    return pods_on_nodes.book
+            _settle(pods_on_nodes.cluster)
+            assert missed_retries(pods_on_nodes.cluster.state, pods_on_nodes.cluster.now) == []
+    _settle(pods_on_nodes.cluster)
+    assert missed_retries(pods_on_nodes.cluster.state, pods_on_nodes.cluster.now) == []
+    assert encode_state(pods_on_nodes.cluster.state) == encode_state(
+        fold(State(), pods_on_nodes.cluster.events)
+    )
+    return pods_on_nodes.cluster
 
 
 @pytest.mark.sampled(every=2)
@@ -187,12 +192,14 @@ def test_no_eviction_is_useless_and_no_preemptor_misses_its_retry(
 @pytest.mark.parametrize("mode", ["single", "all"])
 def test_preemption_evicts_one_pod_or_whole_group_by_disruption_mode(mode: str) -> None:
     """The property above would hold of a scheduler that evicts nobody."""
-    book = MemoryCluster(*map(_priority_class, CLASSES), node("n0", cpu="2"))
-    book.apply([group("low", 1, priorityClassName="low", disruptionMode={mode: {}})])
-    book.apply([pod(f"low-{number}", cpu="1", group="low", priorityClassName="low") for number in range(2)])
-    _settle(book)
-    book.apply([pod("boss", cpu="1", priorityClassName="high")])
-    _settle(book)
-    gone = [event.payload.pod for event in book.events if isinstance(event.payload, ev.PodEvicted)]
+    cluster = MemoryCluster(*map(_priority_class, CLASSES), node("n0", cpu="2"))
+    cluster.apply([group("low", 1, priorityClassName="low", disruptionMode={mode: {}})])
+    cluster.apply(
+        [pod(f"low-{number}", cpu="1", group="low", priorityClassName="low") for number in range(2)]
+    )
+    _settle(cluster)
+    cluster.apply([pod("boss", cpu="1", priorityClassName="high")])
+    _settle(cluster)
+    gone = [event.payload.pod for event in cluster.events if isinstance(event.payload, ev.PodEvicted)]
     assert gone == (["default/low-1"] if mode == "single" else ["default/low-0", "default/low-1"])
-    assert book.state.pods["default/boss"].node == "n0"
+    assert cluster.state.pods["default/boss"].node == "n0"

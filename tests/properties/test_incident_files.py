@@ -39,14 +39,14 @@ ORIGINALS = re.compile(
 """What random logs have in the way of names, namespaces, labels' keys and uids."""
 
 
-def cluster_of(book: MemoryCluster, log: EventLog) -> Cluster:
+def cluster_of(memory_cluster: MemoryCluster, log: EventLog) -> Cluster:
     """The same log in a store."""
-    stored = Lines(lines_of(book)).stored
+    stored = Lines(lines_of(memory_cluster)).stored
     last = stored[-1]
     file = [format_header_line("x", None, LogHead(last.position, last.hash, last.at))]
     file += [format_event_line(event.hash, event.line) for event in stored]
     import_log(log.store, log.stream, file)
-    return opened(log, book.now)
+    return opened(log, memory_cluster.now)
 
 
 def opened(log: EventLog, now: int) -> Cluster:
@@ -74,16 +74,16 @@ def imported(log: EventLog, file: bytes) -> EventLog:
 @settings(max_examples=rounds(5, ci=100))
 @given(default_clusters(min_size=4, max_size=25), st.data())
 def test_exported_log_window_has_same_states_as_the_whole_log(
-    new_log: NewLog, book: MemoryCluster, data: st.DataObject
+    new_log: NewLog, memory_cluster: MemoryCluster, data: st.DataObject
 ) -> None:
-    whole = cluster_of(book, new_log())
+    whole = cluster_of(memory_cluster, new_log())
     head = whole.log.head()
     asked = data.draw(st.integers(1, head.position))
     out = io.BytesIO()
     export_log(whole.log, out, beginning=window_beginning_at(whole, asked))
     begin = batch_boundary_before(whole.log, asked)
     log = imported(new_log(), out.getvalue())
-    window = opened(log, book.now)
+    window = opened(log, memory_cluster.now)
 
     assert log.head() == head == verify_log(log, deep=True)
     assert log.begins_after() == begin
@@ -102,9 +102,9 @@ def test_exported_log_window_has_same_states_as_the_whole_log(
 @settings(max_examples=rounds(5, ci=100))
 @given(default_clusters(min_size=4, max_size=25), st.data())
 def test_redacted_log_has_same_decisions_and_leaks_no_original_name(
-    new_log: NewLog, book: MemoryCluster, data: st.DataObject
+    new_log: NewLog, memory_cluster: MemoryCluster, data: st.DataObject
 ) -> None:
-    whole = cluster_of(book, new_log())
+    whole = cluster_of(memory_cluster, new_log())
     begin = batch_boundary_before(whole.log, data.draw(st.sampled_from([0, whole.state.position // 2])))
     file = redacted(whole, begin)
     log = imported(new_log(), file)

@@ -67,14 +67,14 @@ def _pod(random: Random, name: str, priority: str, rules: float = 0, **more: str
     return made
 
 
-def _running_pod(random: Random, book: CheckedCluster, number: int, rules: float) -> Manifest:
-    where = random.choice(book.state.nodes.names())
+def _running_pod(random: Random, cluster: CheckedCluster, number: int, rules: float) -> Manifest:
+    where = random.choice(cluster.state.nodes.names())
     made = _pod(random, f"r{number}", random.choice(list(CLASSES)), rules, node=where)
     if random.random() < 0.4:
         made["spec"]["schedulingGroup"] = {"podGroupName": random.choice([*OLD_GROUPS, "unknown"])}
     made["status"] = {"phase": "Running"}
     if random.random() < 0.8:
-        made["status"]["startTime"] = rfc3339(book.now - random.randrange(5) * 1_000_000)
+        made["status"]["startTime"] = rfc3339(cluster.now - random.randrange(5) * 1_000_000)
     return made
 
 
@@ -92,23 +92,23 @@ def _budget(random: Random, name: str) -> Manifest:
 
 
 def _cluster(random: Random, rules: float) -> CheckedCluster:
-    book = CheckedCluster(*_classes(random))
+    cluster = CheckedCluster(*_classes(random))
     for name in NODES[: random.randint(1, len(NODES))]:
         cpu, slots = random.choice(["2", "3", "4"]), random.choice([2, 3, 110])
         made = node(name, cpu=cpu, pods=slots, memory="3Gi", unschedulable=random.random() < 0.1)
         made["metadata"]["labels"][ZONE] = random.choice("ab")
-        book.apply([made])
+        cluster.apply([made])
     for name in OLD_GROUPS:
         mode: Manifest = random.choice([{"single": {}}, {"all": {}}])
-        book.apply([group(name, 1, priorityClassName=random.choice(list(CLASSES)), disruptionMode=mode)])
-    book.apply([_running_pod(random, book, number, rules) for number in range(random.randint(0, 12))])
-    book.apply([_budget(random, f"b{number}") for number in range(random.randint(0, 2))])
-    return book
+        cluster.apply([group(name, 1, priorityClassName=random.choice(list(CLASSES)), disruptionMode=mode)])
+    cluster.apply([_running_pod(random, cluster, number, rules) for number in range(random.randint(0, 12))])
+    cluster.apply([_budget(random, f"b{number}") for number in range(random.randint(0, 2))])
+    return cluster
 
 
-def _preemption_message(book: CheckedCluster, tail: str) -> str | None:
+def _preemption_message(cluster: CheckedCluster, tail: str) -> str | None:
     """Return the message of preemption, checked against the model; None if preemption did not run."""
-    decision = book.cycle()
+    decision = cluster.cycle()
     assert decision is not None
     attempt = decision.attempt
     if attempt.outcome not in ("unschedulable", "waitingOnPreemption"):
@@ -117,17 +117,19 @@ def _preemption_message(book: CheckedCluster, tail: str) -> str | None:
 
 
 def check_group(random: Random, rules: float = 0) -> str | None:
-    book = _cluster(random, rules)
+    cluster = _cluster(random, rules)
     size = random.randint(1, 4)
     members = [_pod(random, f"g-{number}", "high", rules, group="g") for number in range(size)]
-    book.apply([group("g", random.choice([None, *range(1, size + 1)]), priorityClassName="high"), *members])
-    return _preemption_message(book, "pod group preemption: ")
+    cluster.apply(
+        [group("g", random.choice([None, *range(1, size + 1)]), priorityClassName="high"), *members]
+    )
+    return _preemption_message(cluster, "pod group preemption: ")
 
 
 def check_pod(random: Random, rules: float = 0) -> str | None:
-    book = _cluster(random, rules)
-    book.apply([_pod(random, "boss", random.choice(["mid", "high"]), rules)])
-    return _preemption_message(book, " preemption: ")
+    cluster = _cluster(random, rules)
+    cluster.apply([_pod(random, "boss", random.choice(["mid", "high"]), rules)])
+    return _preemption_message(cluster, " preemption: ")
 
 
 @pytest.mark.parametrize("rules", OFTEN)

@@ -525,13 +525,13 @@ def test_scores_are_normalised_over_the_feasible_nodes() -> None:
     hosts = [Host(node(name, cpu="4")) for name in ("n1", "n2", "n3")]
     hosts[1].node["spec"] = {"taints": [{"key": "k", "effect": "PreferNoSchedule"}]}
     hosts[2].node["spec"] = {"taints": [{"key": key, "effect": "PreferNoSchedule"} for key in "kl"]}
-    wake_conditions = [
+    preferences = [
         {"weight": weight, "preference": {"matchFields": node_name_term(name)["matchFields"]}}
         for weight, name in ((30, "n1"), (10, "n3"))
     ]
     wanting = pod("p")
     wanting["spec"]["affinity"] = {
-        "nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": wake_conditions}
+        "nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferences}
     }
 
     assert taint_toleration(wanting, hosts) == [100, 50, 0]

@@ -32,9 +32,9 @@ def test_every_scheduling_decision_matches_the_reference_model(seed: int, scarce
 def test_random_clusters_cover_the_expected_events_outcomes_and_messages() -> None:
     seen = Counter[str]()
     for seed in range(80):
-        book = MemoryCluster()
-        play(Random(seed), book)
-        for event in book.events:
+        cluster = MemoryCluster()
+        play(Random(seed), cluster)
+        for event in cluster.events:
             seen[type(event.payload).__name__] += 1
             if isinstance(event.payload, ev.GroupAttempted):
                 seen[f"{event.payload.entity.partition('/')[0]} {event.payload.outcome}"] += 1

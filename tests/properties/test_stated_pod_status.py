@@ -47,14 +47,14 @@ def _manifest(stated: dict[str, Any]) -> dict[str, Any]:
 def test_simulated_kubelet_never_contradicts_the_pod_manifest(
     stated: dict[str, Any], waits: list[int]
 ) -> None:
-    book = MemoryCluster(node("n"), _manifest(stated))
-    first = book.stored("Pod", "default/a")
+    cluster = MemoryCluster(node("n"), _manifest(stated))
+    first = cluster.stored("Pod", "default/a")
     assert first is not None
     for seconds in [0, *waits]:
-        book.now += seconds * SECOND
-        found = book.run_kubelet_and_controllers().stored("Pod", "default/a")
+        cluster.now += seconds * SECOND
+        found = cluster.run_kubelet_and_controllers().stored("Pod", "default/a")
         if found is None:
-            assert parse_rfc3339(first["metadata"]["deletionTimestamp"]) <= book.now
+            assert parse_rfc3339(first["metadata"]["deletionTimestamp"]) <= cluster.now
             assert "finalizers" not in stated
             return
         assert found["metadata"] == first["metadata"]

@@ -70,8 +70,8 @@ def required(pod: Manifest, kind: str) -> list[Manifest]:
 
 def preferred(pod: Manifest) -> Iterator[tuple[int, Manifest]]:
     for sign, kind in ((1, "podAffinity"), (-1, "podAntiAffinity")):
-        for wake_condition in ((pod["spec"].get("affinity") or {}).get(kind) or {}).get(PREFERRED) or []:
-            yield sign * wake_condition["weight"], wake_condition["podAffinityTerm"]
+        for preference in ((pod["spec"].get("affinity") or {}).get(kind) or {}).get(PREFERRED) or []:
+            yield sign * preference["weight"], preference["podAffinityTerm"]
 
 
 def same_domain(key: str, one: Host, other: Host) -> bool:

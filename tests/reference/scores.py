@@ -154,11 +154,7 @@ def node_affinity(pod: Manifest, feasible: list[Host]) -> list[int]:
     affinity = (pod["spec"].get("affinity") or {}).get("nodeAffinity") or {}
     preferred = affinity.get("preferredDuringSchedulingIgnoredDuringExecution", [])
     raw = [
-        sum(
-            wake_condition["weight"]
-            for wake_condition in preferred
-            if term_matches(wake_condition["preference"], host)
-        )
+        sum(preference["weight"] for preference in preferred if term_matches(preference["preference"], host))
         for host in feasible
     ]
     most = max(raw)

@@ -64,7 +64,7 @@ def record(store) -> None:
             [
                 each
                 for each in seen
-                if own("domain.workloads.needed_kinds:is_read")(each.api_group, each.kind)
+                if own("domain.workloads.needed_kinds:is_needed_kind")(each.api_group, each.kind)
             ],
             {},
         )

@@ -219,7 +219,7 @@ def test_deprecated_ganger_testing_package_warns_and_still_works():
     )
     cluster = book.Book(manifests.node("n"), manifests.pod("a")).settle()
     assert cluster.state.pods["default/a"].node == "n"
-    assert len(lines.candidate_buckets(book=cluster)) == len(cluster.events)
+    assert len(lines.lines_of(book=cluster)) == len(cluster.events)
 
 
 # What a release wrote

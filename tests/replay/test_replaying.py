@@ -37,7 +37,7 @@ from support.objects.strategies import Action, actions, default_clusters, perfor
 def gangs_in_turn() -> MemoryCluster:
     """Two gangs that have to wait for each other, and a Pod that fits nowhere for a while."""
     run = {"ganger.dev/run-seconds": "20"}
-    book = MemoryCluster(
+    memory_cluster = MemoryCluster(
         node("n", cpu="2"),
         *[
             each
@@ -49,37 +49,41 @@ def gangs_in_turn() -> MemoryCluster:
         ],
         pod("big", cpu="3"),
     ).settle()
-    book.apply([node("m", cpu="4")])
-    return book.settle()
+    memory_cluster.apply([node("m", cpu="4")])
+    return memory_cluster.settle()
 
 
 # The same again
 
 
 @given(default_clusters(min_size=12))
-def test_replay_of_random_log_reproduces_every_decision(book: MemoryCluster) -> None:
-    source = Lines(lines_of(book))
+def test_replay_of_random_log_reproduces_every_decision(memory_cluster: MemoryCluster) -> None:
+    source = Lines(lines_of(memory_cluster))
     result = replay(source)
     assert result.divergence is None
-    assert result.events == len(book.events)
-    assert result.attempts == sum(isinstance(event.payload, ev.GroupAttempted) for event in book.events)
+    assert result.events == len(memory_cluster.events)
+    assert result.attempts == sum(
+        isinstance(event.payload, ev.GroupAttempted) for event in memory_cluster.events
+    )
     assert result.head_hash == source.stored[-1].hash.hex()
 
 
 @given(default_clusters(min_size=8), st.lists(actions(), min_size=1, max_size=3))
 def test_replay_reproduces_attempt_committed_after_concurrent_writes(
-    book: MemoryCluster, meanwhile: list[Action]
+    memory_cluster: MemoryCluster, meanwhile: list[Action]
 ) -> None:
-    book.apply([group("extra", 2), *[pod(f"extra-{n}", cpu="500m", group="extra") for n in range(2)]])
-    decision = decide(book.state, book.now)
+    memory_cluster.apply(
+        [group("extra", 2), *[pod(f"extra-{n}", cpu="500m", group="extra") for n in range(2)]]
+    )
+    decision = decide(memory_cluster.state, memory_cluster.now)
     assert decision is not None
-    before = copy_state(book.state)
+    before = copy_state(memory_cluster.state)
     for action in meanwhile:
-        perform(action, book)
-    if all(is_still_valid(decision, event, before) for event in book.events[before.position :]):
-        book.append(*decision.payloads)
-    book.settle()
-    assert replay(Lines(lines_of(book))).same
+        perform(action, memory_cluster)
+    if all(is_still_valid(decision, event, before) for event in memory_cluster.events[before.position :]):
+        memory_cluster.append(*decision.payloads)
+    memory_cluster.settle()
+    assert replay(Lines(lines_of(memory_cluster))).same
 
 
 def test_a_stored_log_and_its_archive_replay_alike(store: Store, tmp_path: Path) -> None:
@@ -117,10 +121,12 @@ def test_replay_reports_progress_at_intervals_and_at_the_end(monkeypatch: pytest
 Edit = Callable[[dict], object]
 
 
-def tampered(book: MemoryCluster, kind: str, edit: Edit, *, number: int = 0) -> tuple[Lines, int]:
+def tampered(memory_cluster: MemoryCluster, kind: str, edit: Edit, *, number: int = 0) -> tuple[Lines, int]:
     """The log with one payload changed, all hashes made anew; and the position of the change."""
-    lines = lines_of(book)
-    position = [event.position for event in book.events if type(event.payload).__name__ == kind][number]
+    lines = lines_of(memory_cluster)
+    position = [event.position for event in memory_cluster.events if type(event.payload).__name__ == kind][
+        number
+    ]
     read = decode_line(lines[position - 1])
     payload = msgspec.json.decode(read.payload)
     edit(payload)
@@ -190,11 +196,14 @@ def with_second_node_from_the_start() -> MemoryCluster:
 
 
 def test_replay_detects_attempt_whose_time_was_moved_into_backoff() -> None:
-    book = MemoryCluster(node("n", cpu="1"), group("g", 1), pod("g-0", cpu="2", group="g")).settle()
-    book.apply([node("m", cpu="2")])
-    book.settle()
+    memory_cluster = MemoryCluster(node("n", cpu="1"), group("g", 1), pod("g-0", cpu="2", group="g")).settle()
+    memory_cluster.apply([node("m", cpu="2")])
+    memory_cluster.settle()
     source, position = tampered(
-        book, "GroupAttempted", lambda payload: payload.update(at=VIRTUAL_START_US + SECOND), number=1
+        memory_cluster,
+        "GroupAttempted",
+        lambda payload: payload.update(at=VIRTUAL_START_US + SECOND),
+        number=1,
     )
     found = replay(source).divergence
     assert found is not None
@@ -202,11 +211,11 @@ def test_replay_detects_attempt_whose_time_was_moved_into_backoff() -> None:
 
 
 def test_replay_detects_a_binding_missing_from_the_end_of_the_log() -> None:
-    book = MemoryCluster(
+    memory_cluster = MemoryCluster(
         node("n", cpu="4"), group("g", 2), *[pod(f"g-{n}", cpu="1", group="g") for n in range(2)]
     )
-    book.cycle()
-    lines = lines_of(book)
+    memory_cluster.cycle()
+    lines = lines_of(memory_cluster)
     found = replay(Lines(lines[:-1])).divergence
     assert found is not None
     assert (found.position, found.attempt, found.recorded) == (len(lines), len(lines) - 2, None)
@@ -215,27 +224,29 @@ def test_replay_detects_a_binding_missing_from_the_end_of_the_log() -> None:
 
 
 def test_replay_detects_an_extra_binding_in_a_decision() -> None:
-    book = MemoryCluster(node("n", cpu="4"), pod("a", cpu="1"), pod("x", gates=["x/y"]))
-    decision = decide(book.state, book.now)
+    memory_cluster = MemoryCluster(node("n", cpu="4"), pod("a", cpu="1"), pod("x", gates=["x/y"]))
+    decision = decide(memory_cluster.state, memory_cluster.now)
     assert decision is not None
-    extra = ev.PodBound(pod="default/x", uid=book.state.pods["default/x"].uid, node="n")
-    book.append(*decision.payloads, extra)
-    found = replay(Lines(lines_of(book))).divergence
+    extra = ev.PodBound(pod="default/x", uid=memory_cluster.state.pods["default/x"].uid, node="n")
+    memory_cluster.append(*decision.payloads, extra)
+    found = replay(Lines(lines_of(memory_cluster))).divergence
     assert found is not None
-    assert (found.position, found.decided) == (len(book.events), None)
+    assert (found.position, found.decided) == (len(memory_cluster.events), None)
 
 
 def test_replay_detects_a_binding_without_a_scheduling_attempt() -> None:
-    book = MemoryCluster(node("n", cpu="4"), pod("x", gates=["x/y"]))
-    book.append(ev.PodBound(pod="default/x", uid=book.state.pods["default/x"].uid, node="n"))
-    found = replay(Lines(lines_of(book))).divergence
+    memory_cluster = MemoryCluster(node("n", cpu="4"), pod("x", gates=["x/y"]))
+    memory_cluster.append(
+        ev.PodBound(pod="default/x", uid=memory_cluster.state.pods["default/x"].uid, node="n")
+    )
+    found = replay(Lines(lines_of(memory_cluster))).divergence
     assert found is not None
     assert (found.position, found.attempt, found.decided) == (3, 3, None)
 
 
 def test_replay_detects_an_attempt_for_an_already_bound_pod() -> None:
-    book = MemoryCluster(node("n"), pod("a"))
-    book.cycle()
+    memory_cluster = MemoryCluster(node("n"), pod("a"))
+    memory_cluster.cycle()
     again = ev.GroupAttempted(
         at=VIRTUAL_START_US,
         entity="Pod/default/a",
@@ -244,7 +255,7 @@ def test_replay_detects_an_attempt_for_an_already_bound_pod() -> None:
         scheduler=SCHEDULER,
         snapshot=4,
     )
-    lines = lines_of(book)
+    lines = lines_of(memory_cluster)
     lines.append(encode_line(draft_event(again, actor="test"), position=5, batch=5, at=VIRTUAL_START_US))
     found = replay(Lines(lines)).divergence
     assert found is not None
@@ -253,12 +264,12 @@ def test_replay_detects_an_attempt_for_an_already_bound_pod() -> None:
 
 def committed_late(payload: ev.Payload) -> tuple[MemoryCluster, int]:
     """A log in which `payload` came between a decision for n and its commit; where that begins."""
-    book = MemoryCluster(node("m", cpu="1"), node("n", cpu="4"), pod("a", cpu="2"))
-    decision = decide(book.state, book.now)
+    memory_cluster = MemoryCluster(node("m", cpu="1"), node("n", cpu="4"), pod("a", cpu="2"))
+    decision = decide(memory_cluster.state, memory_cluster.now)
     assert decision is not None
-    book.append(payload)
-    book.append(*decision.payloads)
-    return book, book.batches[-1]
+    memory_cluster.append(payload)
+    memory_cluster.append(*decision.payloads)
+    return memory_cluster, memory_cluster.batches[-1]
 
 
 @pytest.mark.parametrize(
@@ -270,16 +281,16 @@ def committed_late(payload: ev.Payload) -> tuple[MemoryCluster, int]:
     ],
 )
 def test_replay_detects_decision_committed_after_a_conflicting_event(payload: ev.Payload) -> None:
-    book, position = committed_late(payload)
-    found = replay(Lines(lines_of(book))).divergence
+    memory_cluster, position = committed_late(payload)
+    found = replay(Lines(lines_of(memory_cluster))).divergence
     assert found is not None
     assert (found.position, found.attempt, found.decided) == (position, position, None)
     assert found.overtaken == position - 1
 
 
 def test_replay_accepts_decision_committed_after_an_unrelated_event() -> None:
-    book, _ = committed_late(event_for_manifest(node("m", cpu="8"), "Updated"))
-    assert replay(Lines(lines_of(book))).same
+    memory_cluster, _ = committed_late(event_for_manifest(node("m", cpu="8"), "Updated"))
+    assert replay(Lines(lines_of(memory_cluster))).same
 
 
 def test_replay_applies_attempts_of_other_version_without_rechecking_them() -> None:
@@ -393,18 +404,18 @@ def test_truncated_archive_raises_bad_archive(sqlite_store: Store, tmp_path: Pat
 @pytest.mark.parametrize("user", [disk_user("p", "x"), gpu_user("p", "x"), pod("p", cpu="99")])
 @pytest.mark.parametrize("classes", [[], [delayed_class("disk")]])
 def test_divergence_on_pod_with_claims_hints_at_earlier_builds(user: dict, classes: list[dict]) -> None:
-    book = MemoryCluster(node("n"), *classes, user)
-    book.append(
+    memory_cluster = MemoryCluster(node("n"), *classes, user)
+    memory_cluster.append(
         ev.GroupAttempted(
             at=VIRTUAL_START_US,
             entity="Pod/default/p",
             number=1,
             outcome="scheduled",
             scheduler="ganger 0.1.0",
-            snapshot=book.state.position,
+            snapshot=memory_cluster.state.position,
         )
     )
-    result = replay(Lines(lines_of(book)))
+    result = replay(Lines(lines_of(memory_cluster)))
     has_claims = not user["spec"].keys().isdisjoint({"volumes", "resourceClaims"})
     assert not result.same
     assert ("Earlier builds" in str(result_lines(result))) == (has_claims and not classes)

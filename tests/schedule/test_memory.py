@@ -30,9 +30,9 @@ from support.running.binding_world import BindingWorld
 
 FIXED_SIZES = (
     (stored_manifests, "_REMEMBERED_SPECS"),
-    (check_stored, "_REMEMBERED"),
-    (gpu_counts, "_MOST_KEPT"),
-    (node_columns, "_REMEMBERED"),
+    (check_stored, "_MAX_CACHED_DIGESTS"),
+    (gpu_counts, "_MAX_CACHED"),
+    (node_columns, "_MAX_MEMOIZED"),
     (node_usage, "_MOST_CACHES"),
     (part, "_CACHES"),
 )

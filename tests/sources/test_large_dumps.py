@@ -79,7 +79,7 @@ def test_memory_mapped_dump_parses_like_one_read_into_memory(tmp_path, map_all, 
 def test_only_json_dumps_may_exceed_the_in_memory_size_limit(tmp_path, map_all, monkeypatch):
     map_all()
     for module in ("limits", "parts"):
-        monkeypatch.setattr(f"ganger.sources.saved.{module}.MOST_WHOLE", 200)
+        monkeypatch.setattr(f"ganger.sources.saved.{module}.MAX_FILE_BYTES", 200)
     (tmp_path / "json").write_text(LIST)
     (tmp_path / "comments").write_text('# "metadata"\n' * 100)
     (tmp_path / "yaml").write_text(yaml.safe_dump(json.loads(LIST)))

@@ -23,27 +23,29 @@ def processes() -> Iterator[Processes]:
         yield started
 
 
-def log_of(book: MemoryCluster) -> Lines:
-    return Lines(lines_of(book))
+def log_of(cluster: MemoryCluster) -> Lines:
+    return Lines(lines_of(cluster))
 
 
 def test_random_logs_give_the_same_result_in_every_process(processes: Processes) -> None:
     @settings(max_examples=rounds(5, ci=100))
     @given(memory_clusters(min_size=15))
-    def same_everywhere(book: MemoryCluster) -> None:
-        assert_deterministic(log_of(book), processes)
+    def same_everywhere(cluster: MemoryCluster) -> None:
+        assert_deterministic(log_of(cluster), processes)
 
     same_everywhere()
 
 
 def test_log_with_many_equal_nodes_and_pods_is_deterministic(processes: Processes) -> None:
     """Only names and the order of arrival can break the ties."""
-    book = MemoryCluster(*[node(f"n{number}", cpu="4") for number in range(40)])
+    cluster = MemoryCluster(*[node(f"n{number}", cpu="4") for number in range(40)])
     for name in "abcdefgh":
-        book.apply([group(name, 5), *[pod(f"{name}-{number}", cpu="1", group=name) for number in range(12)]])
+        cluster.apply(
+            [group(name, 5), *[pod(f"{name}-{number}", cpu="1", group=name) for number in range(12)]]
+        )
     for _ in range(5):
-        book.cycle()
-    assert_deterministic(log_of(book), processes)
+        cluster.cycle()
+    assert_deterministic(log_of(cluster), processes)
 
 
 def test_different_logs_give_different_answers(processes: Processes) -> None:

@@ -81,8 +81,10 @@ def test_invariants_survive_any_order_of_events_and_configurations(shared_store:
 def test_group_retains_attempt_count_while_only_a_terminating_pod_is_left() -> None:
     leaving = pod("leaving", group="g")
     leaving["metadata"]["finalizers"] = ["example.com/slow"]
-    book = CheckedCluster(node("n"), group("g", 1), leaving, pod("first", group="g"))
-    book.delete("Pod", "default/leaving")
-    book.settle().apply([pod("second", group="g")])
-    attempts = [each.payload for each in book.settle().events if isinstance(each.payload, ev.GroupAttempted)]
+    memory_cluster = CheckedCluster(node("n"), group("g", 1), leaving, pod("first", group="g"))
+    memory_cluster.delete("Pod", "default/leaving")
+    memory_cluster.settle().apply([pod("second", group="g")])
+    attempts = [
+        each.payload for each in memory_cluster.settle().events if isinstance(each.payload, ev.GroupAttempted)
+    ]
     assert [each.number for each in attempts] == [1, 2]

@@ -34,8 +34,8 @@ def test_priority_class_applies_to_later_pods_of_same_batch() -> None:
 
 
 def test_applying_unchanged_object_adds_no_event() -> None:
-    book = MemoryCluster(node("n"), pod("a"), group("g", 2))
-    batch = book._new_batch()
+    cluster = MemoryCluster(node("n"), pod("a"), group("g", 2))
+    batch = cluster._new_batch()
     outcomes = [batch.apply(manifest, namespace=None) for manifest in (node("n"), pod("a"), group("g", 2))]
     assert [outcome.change for outcome in outcomes] == ["unchanged"] * 3
     assert batch.payloads == []
@@ -62,13 +62,13 @@ def test_rolling_back_to_mark_undoes_later_changes_of_batch() -> None:
 
 
 def test_stored_pod_includes_node_status_and_deletion_timestamp() -> None:
-    book = (
+    cluster = (
         MemoryCluster(node("n"), pod("a", terminationGracePeriodSeconds=9))
         .decide()
         .run_kubelet_and_controllers()
     )
-    book.delete("Pod", "default/a")
-    stored = book.stored("Pod", "default/a")
+    cluster.delete("Pod", "default/a")
+    stored = cluster.stored("Pod", "default/a")
     assert stored is not None
     assert stored["spec"]["nodeName"] == "n"
     assert stored["status"]["phase"] == "Running"
@@ -79,8 +79,8 @@ def test_stored_pod_includes_node_status_and_deletion_timestamp() -> None:
 
 
 def test_resource_version_is_log_position_until_batch_changes_object() -> None:
-    book = MemoryCluster(node("n"), group("g", 2))
-    batch = book._new_batch()
+    cluster = MemoryCluster(node("n"), group("g", 2))
+    batch = cluster._new_batch()
     assert batch.resource_version("PodGroup", "default/g") == "2"
     assert batch.resource_version("PodGroup", "default/x") is None
     batch.apply(group("g", 3), namespace=None)
@@ -88,14 +88,14 @@ def test_resource_version_is_log_position_until_batch_changes_object() -> None:
 
 
 def test_a_pod_event_carries_group_and_node() -> None:
-    book = MemoryCluster(
+    cluster = MemoryCluster(
         node("n"), group("g", 1), pod("g-0", group="g", terminationGracePeriodSeconds=9)
     ).decide()
-    book.delete("Pod", "default/g-0")
-    marked = book.events[-1].payload
+    cluster.delete("Pod", "default/g-0")
+    marked = cluster.events[-1].payload
     assert isinstance(marked, ev.PodUpdated)
     assert (marked.group, marked.node) == ("default/g", "n")
-    assert marked.deletion == ev.Deletion(at=book.now, grace=9)
+    assert marked.deletion == ev.Deletion(at=cluster.now, grace=9)
 
 
 # Protection
@@ -123,29 +123,29 @@ def test_a_pod_event_carries_group_and_node() -> None:
 def test_deleted_group_stays_terminating_while_it_has_unfinished_pods(
     members: list[Manifest], change: str, together: bool
 ) -> None:
-    book = MemoryCluster(group("g", 1))
+    cluster = MemoryCluster(group("g", 1))
     if together:
-        batch = book._new_batch()
+        batch = cluster._new_batch()
         for member in members:
             batch.apply(member, namespace=None)
     else:
-        book.apply(members)
-        batch = book._new_batch()
+        cluster.apply(members)
+        batch = cluster._new_batch()
     assert batch.delete(kind_named("podgroup"), "default/g").change == change
 
 
 def test_deleting_last_pod_removes_its_terminating_group() -> None:
-    book = MemoryCluster(group("g", 2), pod("a", group="g"), pod("b", group="g"))
-    book.delete("PodGroup", "default/g")
-    book.delete("Pod", "default/a")
-    assert "default/g" in book.state.groups
-    book.delete("Pod", "default/b")
-    assert kinds_of([event.payload for event in book.events[-2:]]) == ["PodDeleted", "PodGroupDeleted"]
+    cluster = MemoryCluster(group("g", 2), pod("a", group="g"), pod("b", group="g"))
+    cluster.delete("PodGroup", "default/g")
+    cluster.delete("Pod", "default/a")
+    assert "default/g" in cluster.state.groups
+    cluster.delete("Pod", "default/b")
+    assert kinds_of([event.payload for event in cluster.events[-2:]]) == ["PodDeleted", "PodGroupDeleted"]
 
 
 def test_deleting_group_and_its_pods_in_one_batch_removes_group() -> None:
-    book = MemoryCluster(group("g", 2), pod("a", group="g"))
-    batch = book._new_batch()
+    cluster = MemoryCluster(group("g", 2), pod("a", group="g"))
+    batch = cluster._new_batch()
     batch.delete(kind_named("podgroup"), "default/g")
     batch.delete(kind_named("pod"), "default/a")
     assert kinds_of(batch.payloads) == ["PodGroupUpdated", "PodDeleted", "PodGroupDeleted"]
@@ -155,12 +155,12 @@ def test_deleting_group_and_its_pods_in_one_batch_removes_group() -> None:
 
 def test_terminating_composite_is_removed_with_its_last_child() -> None:
     child = group("g", 1, parentCompositePodGroupName="tree", **OF_A_WORKLOAD)
-    book = MemoryCluster(composite("tree"), child)
-    book.delete("CompositePodGroup", "default/tree")
-    assert book.state.composites["default/tree"].deletion is not None
-    book.delete("PodGroup", "default/g")
-    assert book.state.composites == {}
-    assert kinds_of([event.payload for event in book.events[-2:]]) == [
+    cluster = MemoryCluster(composite("tree"), child)
+    cluster.delete("CompositePodGroup", "default/tree")
+    assert cluster.state.composites["default/tree"].deletion is not None
+    cluster.delete("PodGroup", "default/g")
+    assert cluster.state.composites == {}
+    assert kinds_of([event.payload for event in cluster.events[-2:]]) == [
         "PodGroupDeleted",
         "CompositePodGroupDeleted",
     ]
@@ -170,25 +170,25 @@ def test_composites_in_parent_cycle_do_not_block_each_others_deletion() -> None:
     def under(parent: str) -> dict[str, Any]:
         return {"parentCompositePodGroupName": parent, **OF_A_WORKLOAD}
 
-    book = MemoryCluster(composite("hen"), group("chick", 1, **under("hen")))
-    assert book.delete("CompositePodGroup", "default/hen").change == "terminating"
-    book.delete("PodGroup", "default/chick")
-    book.apply([composite("own", **under("own")), composite("hen", **under("egg"))])
-    book.apply([composite("egg", **under("hen")), group("chick", 1, **under("hen"))])
-    assert book.delete("CompositePodGroup", "default/own").change == "deleted"
-    assert book.delete("CompositePodGroup", "default/hen").change == "terminating"
-    assert book.delete("CompositePodGroup", "default/egg").change == "deleted"
-    book.delete("PodGroup", "default/chick")
-    assert book.state.composites == {}
+    cluster = MemoryCluster(composite("hen"), group("chick", 1, **under("hen")))
+    assert cluster.delete("CompositePodGroup", "default/hen").change == "terminating"
+    cluster.delete("PodGroup", "default/chick")
+    cluster.apply([composite("own", **under("own")), composite("hen", **under("egg"))])
+    cluster.apply([composite("egg", **under("hen")), group("chick", 1, **under("hen"))])
+    assert cluster.delete("CompositePodGroup", "default/own").change == "deleted"
+    assert cluster.delete("CompositePodGroup", "default/hen").change == "terminating"
+    assert cluster.delete("CompositePodGroup", "default/egg").change == "deleted"
+    cluster.delete("PodGroup", "default/chick")
+    assert cluster.state.composites == {}
 
 
 def test_invalid_object_in_batch_raises_and_nothing_is_applied() -> None:
-    book = MemoryCluster()
-    before = len(book.events)
+    cluster = MemoryCluster()
+    before = len(cluster.events)
     with pytest.raises(Invalid):
-        book.apply([node("n"), group("g", 0)])
-    assert len(book.events) == before
-    assert book.state.node_records == {}
+        cluster.apply([node("n"), group("g", 0)])
+    assert len(cluster.events) == before
+    assert cluster.state.node_records == {}
 
 
 def test_created_object_gets_timestamp_and_uid_from_its_batch() -> None:

@@ -31,9 +31,9 @@ def _revisions(state: State) -> dict[tuple[str, str], int]:
 
 
 @given(memory_clusters())
-def test_reported_changes_are_exactly_the_objects_with_new_revision(book: MemoryCluster) -> None:
+def test_reported_changes_are_exactly_the_objects_with_new_revision(memory_cluster: MemoryCluster) -> None:
     state = State()
-    for event in book.events:
+    for event in memory_cluster.events:
         before = _revisions(state)
         steps = fold_and_compare(state, event)
         after = _revisions(state)
@@ -48,11 +48,11 @@ def test_reported_changes_are_exactly_the_objects_with_new_revision(book: Memory
 
 @given(memory_clusters(), st.data())
 def test_before_of_each_change_equals_after_of_previous_change(
-    book: MemoryCluster, data: st.DataObject
+    memory_cluster: MemoryCluster, data: st.DataObject
 ) -> None:
     state = State()
     seen: dict[tuple[str, str], object] = {}
-    for event in book.events:
+    for event in memory_cluster.events:
         for step in fold_and_compare(state, event):
             known = seen.get((step.kind, step.key))
             if known is not None and not _by_time(step.kind):
@@ -66,12 +66,12 @@ def _by_time(kind: str) -> bool:
 
 
 def test_late_parent_reports_change_of_pod_in_incomplete_tree() -> None:
-    book = MemoryCluster(node("n"))
-    book.apply([group("g", 1, **PARENT), pod("p", cpu=1, group="g")])
-    book.now = VIRTUAL_START_US + 600 * SECOND
-    book.apply([composite("c", 5)])
+    memory_cluster = MemoryCluster(node("n"))
+    memory_cluster.apply([group("g", 1, **PARENT), pod("p", cpu=1, group="g")])
+    memory_cluster.now = VIRTUAL_START_US + 600 * SECOND
+    memory_cluster.apply([composite("c", 5)])
     state = State()
-    steps = [fold_and_compare(state, event) for event in book.events][-1]
+    steps = [fold_and_compare(state, event) for event in memory_cluster.events][-1]
     assert [(step.kind, step.key) for step in steps] == [
         ("CompositePodGroup", "default/c"),
         ("Pod", "default/p"),

@@ -64,14 +64,16 @@ def test_invalid_configuration_leaves_log_and_config_unchanged(cluster: Cluster)
 
 @given(default_clusters(), st.lists(profiles(), min_size=1, max_size=3), st.lists(actions(), max_size=8))
 def test_log_with_configuration_changes_replays_without_divergence(
-    book: MemoryCluster, several: list[Profile], does: list[Action]
+    memory_cluster: MemoryCluster, several: list[Profile], does: list[Action]
 ) -> None:
     for profile in several:
-        book.append(SchedulerConfigured(profiles=(profile,)))
+        memory_cluster.append(SchedulerConfigured(profiles=(profile,)))
         for action in does:
-            perform(action, book)
-        book.settle()
-        assert missed_retries(book.state, book.now) == []
-    result = replay(Lines(lines_of(book)))
+            perform(action, memory_cluster)
+        memory_cluster.settle()
+        assert missed_retries(memory_cluster.state, memory_cluster.now) == []
+    result = replay(Lines(lines_of(memory_cluster)))
     assert result.divergence is None
-    assert result.attempts == sum(isinstance(event.payload, GroupAttempted) for event in book.events)
+    assert result.attempts == sum(
+        isinstance(event.payload, GroupAttempted) for event in memory_cluster.events
+    )

@@ -13,48 +13,50 @@ from support.objects.memory_clusters import MemoryCluster
 RUN = "ganger.dev/run-seconds"
 
 
-def phase(book: MemoryCluster, name: str = "a") -> str | None:
-    found = book.state.pods.get(f"default/{name}")
+def phase(cluster: MemoryCluster, name: str = "a") -> str | None:
+    found = cluster.state.pods.get(f"default/{name}")
     return None if found is None else found.phase
 
 
-def after(book: MemoryCluster, seconds: int) -> MemoryCluster:
-    book.now += seconds * SECOND
-    return book.run_kubelet_and_controllers()
+def after(cluster: MemoryCluster, seconds: int) -> MemoryCluster:
+    cluster.now += seconds * SECOND
+    return cluster.run_kubelet_and_controllers()
 
 
 def test_a_bound_pod_runs_at_once() -> None:
-    book = MemoryCluster(node("n"), pod("a"), pod("b", node="n"))
-    book.run_kubelet_and_controllers()
-    assert (phase(book, "a"), phase(book, "b")) == ("Pending", "Running")
-    book.now += 1_500_000
-    book.decide().run_kubelet_and_controllers()
-    assert phase(book, "a") == "Running"
+    cluster = MemoryCluster(node("n"), pod("a"), pod("b", node="n"))
+    cluster.run_kubelet_and_controllers()
+    assert (phase(cluster, "a"), phase(cluster, "b")) == ("Pending", "Running")
+    cluster.now += 1_500_000
+    cluster.decide().run_kubelet_and_controllers()
+    assert phase(cluster, "a") == "Running"
     # Whole seconds, as in Kubernetes.
-    assert book.state.pods["default/a"].started_us == VIRTUAL_START_US + SECOND
-    assert book.kubelet.next_due(book.state) is None
+    assert cluster.state.pods["default/a"].started_us == VIRTUAL_START_US + SECOND
+    assert cluster.kubelet.next_due(cluster.state) is None
 
 
 def test_pod_succeeds_after_its_run_seconds_annotation() -> None:
-    book = MemoryCluster(node("n"), pod("a", annotations={RUN: "120"})).decide().run_kubelet_and_controllers()
-    assert book.kubelet.next_due(book.state) == VIRTUAL_START_US + 120 * SECOND
-    assert phase(after(book, 119)) == "Running"
-    assert phase(after(book, 1)) == "Succeeded"
-    assert book.kubelet.next_due(book.state) is None
+    cluster = (
+        MemoryCluster(node("n"), pod("a", annotations={RUN: "120"})).decide().run_kubelet_and_controllers()
+    )
+    assert cluster.kubelet.next_due(cluster.state) == VIRTUAL_START_US + 120 * SECOND
+    assert phase(after(cluster, 119)) == "Running"
+    assert phase(after(cluster, 1)) == "Succeeded"
+    assert cluster.kubelet.next_due(cluster.state) is None
 
 
 @pytest.mark.parametrize(
     ("run", "ended"), [({}, "Failed"), ({RUN: "61"}, "Failed"), ({RUN: "60"}, "Succeeded")]
 )
 def test_pod_fails_at_active_deadline_unless_it_finishes_by_then(run: dict[str, str], ended: str) -> None:
-    book = after(MemoryCluster(node("n"), pod("a", annotations=run, activeDeadlineSeconds=60)), 500)
-    assert phase(after(book.decide().run_kubelet_and_controllers(), 59)) == "Running"
-    assert phase(after(book, 1)) == ended
+    cluster = after(MemoryCluster(node("n"), pod("a", annotations=run, activeDeadlineSeconds=60)), 500)
+    assert phase(after(cluster.decide().run_kubelet_and_controllers(), 59)) == "Running"
+    assert phase(after(cluster, 1)) == ended
 
 
 def test_pod_without_run_seconds_runs_forever() -> None:
-    book = MemoryCluster(node("n"), pod("a")).decide().run_kubelet_and_controllers()
-    assert phase(after(book, 10**7)) == "Running"
+    cluster = MemoryCluster(node("n"), pod("a")).decide().run_kubelet_and_controllers()
+    assert phase(after(cluster, 10**7)) == "Running"
 
 
 HELD = ["example.com/held"]
@@ -69,14 +71,14 @@ def _low(grace: int | None, *, held: bool = False, **status: str) -> Manifest:
     return {**made, "status": status} if status else made
 
 
-def _run_to_end(book: MemoryCluster) -> tuple[int | None, str | None]:
+def _run_to_end(cluster: MemoryCluster) -> tuple[int | None, str | None]:
     """After how many seconds the last thing happens to the Pod `a`, and its phase then."""
-    began, seconds = book.now, None
-    while (due := book.kubelet.next_due(book.state)) is not None:
-        book.now = max(book.now, due)
-        book.run_kubelet_and_controllers()
-        seconds = (book.now - began) // SECOND
-    return seconds, phase(book)
+    began, seconds = cluster.now, None
+    while (due := cluster.kubelet.next_due(cluster.state)) is not None:
+        cluster.now = max(cluster.now, due)
+        cluster.run_kubelet_and_controllers()
+        seconds = (cluster.now - began) // SECOND
+    return seconds, phase(cluster)
 
 
 GRACES = [
@@ -97,12 +99,12 @@ GRACES = [
 def test_deleted_pod_is_removed_after_its_non_default_grace_period(
     own: int | None, asked: int | None, seconds: int, status: dict
 ) -> None:
-    book = MemoryCluster(node("n"), _low(own, **status)).run_kubelet_and_controllers()
-    book.delete("Pod", "default/a", grace=asked)
+    cluster = MemoryCluster(node("n"), _low(own, **status)).run_kubelet_and_controllers()
+    cluster.delete("Pod", "default/a", grace=asked)
     if (own, asked) == (0, None):
-        assert phase(book) is None  # the API server is done with it
+        assert phase(cluster) is None  # the API server is done with it
     else:
-        assert _run_to_end(book) == (seconds, None)
+        assert _run_to_end(cluster) == (seconds, None)
 
 
 @pytest.mark.parametrize(("own", "asked", "seconds"), GRACES)
@@ -111,9 +113,9 @@ def test_deleted_pod_with_finalizer_fails_and_stays_unless_forced(
     own: int | None, asked: int | None, seconds: int, status: dict
 ) -> None:
     """It has ended, and uses nothing; of a forced deletion nothing is reported, so that it keeps its room."""
-    book = MemoryCluster(node("n"), _low(own, held=True, **status)).run_kubelet_and_controllers()
-    book.delete("Pod", "default/a", grace=asked)
-    assert _run_to_end(book) == ((None, "Running") if (own, asked) == (0, None) else (seconds, "Failed"))
+    cluster = MemoryCluster(node("n"), _low(own, held=True, **status)).run_kubelet_and_controllers()
+    cluster.delete("Pod", "default/a", grace=asked)
+    assert _run_to_end(cluster) == ((None, "Running") if (own, asked) == (0, None) else (seconds, "Failed"))
 
 
 @pytest.mark.parametrize(
@@ -128,14 +130,14 @@ def test_deleted_pod_with_finalizer_fails_and_stays_unless_forced(
 )
 @pytest.mark.parametrize("held", [False, True], ids=["", "finalizers"])
 def test_preemption_victim_runs_for_its_whole_grace_period(own: int | None, seconds: int, held: bool) -> None:
-    book = MemoryCluster(
+    cluster = MemoryCluster(
         priority_class("high", 100), node("n", cpu="1"), _low(own, held=held)
     ).run_kubelet_and_controllers()
-    book.apply([pod("boss", cpu="1", priorityClassName="high")])
-    book.decide()
-    assert book.state.pods["default/a"].disruption is not None
+    cluster.apply([pod("boss", cpu="1", priorityClassName="high")])
+    cluster.decide()
+    assert cluster.state.pods["default/a"].disruption is not None
     forced = held and own == 0
-    assert _run_to_end(book) == (
+    assert _run_to_end(cluster) == (
         None if forced else seconds,
         "Running" if forced else "Failed" if held else None,
     )
@@ -144,10 +146,12 @@ def test_preemption_victim_runs_for_its_whole_grace_period(own: int | None, seco
 def test_a_victim_ends_early_when_its_work_is_done() -> None:
     low = _low(None)
     low["metadata"]["annotations"] = {RUN: "50"}
-    book = MemoryCluster(priority_class("high", 100), node("n", cpu="1"), low).run_kubelet_and_controllers()
-    after(book, 40).apply([pod("boss", cpu="1", priorityClassName="high")])
-    book.decide()
-    assert _run_to_end(book) == (10, None)
+    cluster = MemoryCluster(
+        priority_class("high", 100), node("n", cpu="1"), low
+    ).run_kubelet_and_controllers()
+    after(cluster, 40).apply([pod("boss", cpu="1", priorityClassName="high")])
+    cluster.decide()
+    assert _run_to_end(cluster) == (10, None)
 
 
 STOPPING = {"deletionTimestamp": "2026-01-01T00:00:20Z", "deletionGracePeriodSeconds": 30}
@@ -183,39 +187,39 @@ def test_kubelet_continues_from_phase_and_deletion_stated_in_manifest(
     metadata: dict, status: dict, on: str | None, outcome: tuple[int | None, str | None]
 ) -> None:
     made = pod("a", node=on)
-    book = MemoryCluster(node("n"), {**made, "metadata": made["metadata"] | metadata, "status": status})
-    assert _run_to_end(book) == outcome
+    cluster = MemoryCluster(node("n"), {**made, "metadata": made["metadata"] | metadata, "status": status})
+    assert _run_to_end(cluster) == outcome
 
 
 def test_pod_applied_as_terminating_can_be_deleted_with_new_grace_period() -> None:
     made = pod("a", node="n")
     made["metadata"] |= STOPPING | {"finalizers": HELD}
-    book = MemoryCluster(node("n"), {**made, "status": {"phase": "Running"}})
-    book.delete("Pod", "default/a", grace=5)
-    assert _run_to_end(book) == (5, "Failed")
+    cluster = MemoryCluster(node("n"), {**made, "status": {"phase": "Running"}})
+    cluster.delete("Pod", "default/a", grace=5)
+    assert _run_to_end(cluster) == (5, "Failed")
 
 
 @pytest.mark.parametrize("noticed", [True, False], ids=["in the meantime looked", "not looked"])
 def test_a_pod_that_was_stopping_ends_when_its_node_comes_back(noticed: bool) -> None:
     made = pod("a", node="m")
     made["metadata"] |= STOPPING
-    book = MemoryCluster(node("n"), {**made, "status": {"phase": "Running"}})
+    cluster = MemoryCluster(node("n"), {**made, "status": {"phase": "Running"}})
     if noticed:
-        after(book, 60)
-    book.apply([node("m")])
-    assert phase(after(book, 20)) is None
+        after(cluster, 60)
+    cluster.apply([node("m")])
+    assert phase(after(cluster, 20)) is None
 
 
 def test_reapplying_terminating_pod_does_not_change_its_end_time() -> None:
     """The manifest of a Pod that is being deleted says so; somebody changes a label of it."""
-    book = MemoryCluster(node("n"), _low(5, held=True)).run_kubelet_and_controllers()
-    book.now += 300_000
-    book.delete("Pod", "default/a")
-    found = book.stored("Pod", "default/a")
+    cluster = MemoryCluster(node("n"), _low(5, held=True)).run_kubelet_and_controllers()
+    cluster.now += 300_000
+    cluster.delete("Pod", "default/a")
+    found = cluster.stored("Pod", "default/a")
     assert found is not None
     found["metadata"]["labels"] = {"a": "b"}
-    book.apply([found])
-    assert _run_to_end(book) == (5, "Failed")
+    cluster.apply([found])
+    assert _run_to_end(cluster) == (5, "Failed")
 
 
 FOREVER = 2**63 - 1
@@ -223,110 +227,111 @@ FOREVER = 2**63 - 1
 
 @pytest.mark.parametrize("asked", [None, FOREVER])
 def test_pod_with_maximum_int64_grace_period_never_ends(asked: int | None) -> None:
-    book = (
+    cluster = (
         MemoryCluster(node("n"), pod("a", terminationGracePeriodSeconds=FOREVER))
         .decide()
         .run_kubelet_and_controllers()
     )
-    book.delete("Pod", "default/a", grace=asked)
-    assert book.kubelet.next_due(book.state) is None
-    assert encode_state(decode_state(encode_state(book.state))) == encode_state(book.state)
+    cluster.delete("Pod", "default/a", grace=asked)
+    assert cluster.kubelet.next_due(cluster.state) is None
+    assert encode_state(decode_state(encode_state(cluster.state))) == encode_state(cluster.state)
     assert rfc3339(VIRTUAL_START_US + FOREVER * SECOND) == "9999-12-31T23:59:59Z"
 
 
 @pytest.mark.parametrize("seconds", ["9" * 10, "9" * 11, "9" * 5000, "1.5", "-1", "soon", "", "٣"])
 def test_invalid_or_huge_run_seconds_means_pod_never_ends(seconds: str) -> None:
-    book = (
+    cluster = (
         MemoryCluster(node("n"), pod("a", annotations={RUN: seconds})).decide().run_kubelet_and_controllers()
     )
     due = VIRTUAL_START_US + 9_999_999_999 * SECOND if seconds == "9" * 10 else None
-    assert book.kubelet.next_due(book.state) == due
+    assert cluster.kubelet.next_due(cluster.state) == due
     assert (
-        decode_state(encode_state(book.state)).pods["default/a"].run_us == book.state.pods["default/a"].run_us
+        decode_state(encode_state(cluster.state)).pods["default/a"].run_us
+        == cluster.state.pods["default/a"].run_us
     )
 
 
 def test_second_delete_can_shorten_grace_period() -> None:
-    book = (
+    cluster = (
         MemoryCluster(node("n"), pod("a", terminationGracePeriodSeconds=600))
         .decide()
         .run_kubelet_and_controllers()
     )
-    book.delete("Pod", "default/a")
-    book.delete("Pod", "default/a", grace=3)
-    assert phase(after(book, 3)) is None
+    cluster.delete("Pod", "default/a")
+    cluster.delete("Pod", "default/a", grace=3)
+    assert phase(after(cluster, 3)) is None
 
 
 def test_deleted_pod_stays_failed_until_its_finalizer_is_removed() -> None:
     held = pod("a")
     held["metadata"]["finalizers"] = ["example.com/held"]
-    book = MemoryCluster(node("n"), held).decide().run_kubelet_and_controllers()
-    book.delete("Pod", "default/a")
-    assert phase(book.run_kubelet_and_controllers()) == "Failed"
-    assert book.kubelet.next_due(book.state) is None
-    released = book.stored("Pod", "default/a")
+    cluster = MemoryCluster(node("n"), held).decide().run_kubelet_and_controllers()
+    cluster.delete("Pod", "default/a")
+    assert phase(cluster.run_kubelet_and_controllers()) == "Failed"
+    assert cluster.kubelet.next_due(cluster.state) is None
+    released = cluster.stored("Pod", "default/a")
     assert released is not None
     del released["metadata"]["finalizers"]
-    book.apply([released])
-    assert phase(book) is None
+    cluster.apply([released])
+    assert phase(cluster) is None
 
 
 def test_pods_of_a_lost_node_neither_start_nor_stay_when_deleted() -> None:
-    book = MemoryCluster(node("n"), pod("a", terminationGracePeriodSeconds=5)).decide()
-    book.delete("Node", "n")
-    assert phase(book.run_kubelet_and_controllers()) == "Pending"
-    book.delete("Pod", "default/a")
-    assert phase(after(book, 5)) is None
+    cluster = MemoryCluster(node("n"), pod("a", terminationGracePeriodSeconds=5)).decide()
+    cluster.delete("Node", "n")
+    assert phase(cluster.run_kubelet_and_controllers()) == "Pending"
+    cluster.delete("Pod", "default/a")
+    assert phase(after(cluster, 5)) is None
 
 
 @pytest.mark.parametrize("noticed", [True, False], ids=["in the meantime looked", "not looked"])
 def test_a_pod_starts_when_its_node_comes_back(noticed: bool) -> None:
-    book = MemoryCluster(node("n"), pod("a"), pod("b", node="m")).decide()
-    book.delete("Node", "n")
+    cluster = MemoryCluster(node("n"), pod("a"), pod("b", node="m")).decide()
+    cluster.delete("Node", "n")
     if noticed:
-        book.run_kubelet_and_controllers()
-    assert (phase(book, "a"), phase(book, "b")) == ("Pending", "Pending")
-    book.apply([node("n"), node("m")])
-    book.run_kubelet_and_controllers()
-    assert (phase(book, "a"), phase(book, "b")) == ("Running", "Running")
+        cluster.run_kubelet_and_controllers()
+    assert (phase(cluster, "a"), phase(cluster, "b")) == ("Pending", "Pending")
+    cluster.apply([node("n"), node("m")])
+    cluster.run_kubelet_and_controllers()
+    assert (phase(cluster, "a"), phase(cluster, "b")) == ("Running", "Running")
 
 
 def test_restarted_kubelet_resumes_pending_starts_and_ends_of_pods() -> None:
-    book = MemoryCluster(
+    cluster = MemoryCluster(
         node("n"), pod("a"), pod("b", annotations={RUN: "60"}), pod("c", node="gone")
     ).decide()
-    fresh = Kubelet(book.state)
-    assert fresh.next_due(book.state) == 0
-    book.run_kubelet_and_controllers()
-    assert Kubelet(book.state).next_due(book.state) == VIRTUAL_START_US + 60 * SECOND
+    fresh = Kubelet(cluster.state)
+    assert fresh.next_due(cluster.state) == 0
+    cluster.run_kubelet_and_controllers()
+    assert Kubelet(cluster.state).next_due(cluster.state) == VIRTUAL_START_US + 60 * SECOND
 
 
 def test_pods_due_at_same_time_are_updated_together() -> None:
-    book = MemoryCluster(node("n"), *[pod(f"p{number}") for number in range(5)]).decide()
-    before = len(book.events)
-    book.run_kubelet_and_controllers()
-    updates = [event.payload for event in book.events[before:]]
+    cluster = MemoryCluster(node("n"), *[pod(f"p{number}") for number in range(5)]).decide()
+    before = len(cluster.events)
+    cluster.run_kubelet_and_controllers()
+    updates = [event.payload for event in cluster.events[before:]]
     assert [type(update).__name__ for update in updates] == ["PodUpdated"] * 5
-    assert {event.at for event in book.events[before:]} == {VIRTUAL_START_US}
+    assert {event.at for event in cluster.events[before:]} == {VIRTUAL_START_US}
 
 
 def test_terminating_group_is_removed_when_its_last_member_ends() -> None:
     members = [pod(f"g-{number}", group="g", annotations={RUN: str(10 + number)}) for number in range(2)]
-    book = MemoryCluster(node("n"), group("g", 2), *members).decide().run_kubelet_and_controllers()
-    book.delete("PodGroup", "default/g")
-    assert book.state.groups["default/g"].deletion is not None
-    after(book, 10)
-    assert "default/g" in book.state.groups
-    after(book, 1)
-    assert "default/g" not in book.state.groups
-    assert isinstance(book.events[-1].payload, ev.PodGroupDeleted)
+    cluster = MemoryCluster(node("n"), group("g", 2), *members).decide().run_kubelet_and_controllers()
+    cluster.delete("PodGroup", "default/g")
+    assert cluster.state.groups["default/g"].deletion is not None
+    after(cluster, 10)
+    assert "default/g" in cluster.state.groups
+    after(cluster, 1)
+    assert "default/g" not in cluster.state.groups
+    assert isinstance(cluster.events[-1].payload, ev.PodGroupDeleted)
 
 
 def test_pod_with_failed_binding_starts_only_after_it_is_bound_again() -> None:
-    book = MemoryCluster(node("n"), pod("a")).decide()
-    uid = book.state.pods["default/a"].uid
-    book.append(ev.BindingFailed(pod="default/a", uid=uid, node="n", message="no"))
-    assert book.kubelet.next_due(book.state) is None
-    book.now += 2 * SECOND
-    book.decide().run_kubelet_and_controllers()
-    assert phase(book) == "Running"
+    cluster = MemoryCluster(node("n"), pod("a")).decide()
+    uid = cluster.state.pods["default/a"].uid
+    cluster.append(ev.BindingFailed(pod="default/a", uid=uid, node="n", message="no"))
+    assert cluster.kubelet.next_due(cluster.state) is None
+    cluster.now += 2 * SECOND
+    cluster.decide().run_kubelet_and_controllers()
+    assert phase(cluster) == "Running"

@@ -36,7 +36,7 @@ def worker_for(store, *manifests):
 
 @pytest.mark.parametrize(
     ("module", "name", "fault"),
-    [(memory_log, "decide", always_again), (memory_cluster, "next_due", always_later)],
+    [(memory_log, "decide", always_again), (memory_cluster, "next_decision_time", always_later)],
 )
 def test_a_livelock_in_memory_is_an_error(module, name, fault, monkeypatch):
     monkeypatch.setattr(module, name, fault)
@@ -44,7 +44,7 @@ def test_a_livelock_in_memory_is_an_error(module, name, fault, monkeypatch):
         MemoryCluster(*TOO_LARGE).settle()
 
 
-@pytest.mark.parametrize(("name", "fault"), [("decide", always_again), ("next_due", always_later)])
+@pytest.mark.parametrize(("name", "fault"), [("decide", always_again), ("next_decision_time", always_later)])
 def test_a_livelock_of_a_worker_is_an_error(name, fault, sqlite_store, monkeypatch):
     monkeypatch.setattr(cycle_worker, name, fault)
     worker = worker_for(sqlite_store, *TOO_LARGE)

@@ -10,10 +10,10 @@ from support.objects.strategies import priority_class
 NEW_YEAR = "2026-01-01T00:00:00Z"
 
 
-def shown(book: MemoryCluster, kind: str, key: str) -> dict:
-    record = record_of(book.state, kind, key)
+def shown(cluster: MemoryCluster, kind: str, key: str) -> dict:
+    record = record_of(cluster.state, kind, key)
     assert record is not None
-    return as_api_object(record, book.manifest_at(record.manifest))
+    return as_api_object(record, cluster.manifest_at(record.manifest))
 
 
 def test_untried_pod_is_shown_pending_without_conditions() -> None:
@@ -52,10 +52,10 @@ def test_a_gated_pods_condition_names_no_generation() -> None:
 
 
 def test_running_pod_is_shown_with_node_start_time_and_condition() -> None:
-    book = MemoryCluster(node("n"), pod("a"))
-    book.now += 7 * SECOND
-    book.decide().run_kubelet_and_controllers()
-    found = shown(book, "Pod", "default/a")
+    cluster = MemoryCluster(node("n"), pod("a"))
+    cluster.now += 7 * SECOND
+    cluster.decide().run_kubelet_and_controllers()
+    found = shown(cluster, "Pod", "default/a")
     assert found["spec"]["nodeName"] == "n"
     assert found["status"] == {
         "phase": "Running",
@@ -75,36 +75,36 @@ def test_other_conditions_are_preserved_beside_pod_scheduled() -> None:
 
 
 def test_a_nominated_node_is_shown_until_it_is_taken_back() -> None:
-    book = MemoryCluster(node("n"), pod("a", gates=["x/y"]))
-    uid = book.state.pods["default/a"].uid
-    book.append(ev.PodNominated(pod="default/a", uid=uid, node="n"))
-    assert shown(book, "Pod", "default/a")["status"]["nominatedNodeName"] == "n"
-    book.append(ev.PodNominated(pod="default/a", uid=uid))
-    assert "nominatedNodeName" not in shown(book, "Pod", "default/a")["status"]
+    cluster = MemoryCluster(node("n"), pod("a", gates=["x/y"]))
+    uid = cluster.state.pods["default/a"].uid
+    cluster.append(ev.PodNominated(pod="default/a", uid=uid, node="n"))
+    assert shown(cluster, "Pod", "default/a")["status"]["nominatedNodeName"] == "n"
+    cluster.append(ev.PodNominated(pod="default/a", uid=uid))
+    assert "nominatedNodeName" not in shown(cluster, "Pod", "default/a")["status"]
 
 
 def test_terminating_pod_is_shown_with_deletion_timestamp_and_grace() -> None:
-    book = MemoryCluster(node("n"), pod("a", terminationGracePeriodSeconds=9)).decide()
-    book.delete("Pod", "default/a")
-    metadata = shown(book, "Pod", "default/a")["metadata"]
+    cluster = MemoryCluster(node("n"), pod("a", terminationGracePeriodSeconds=9)).decide()
+    cluster.delete("Pod", "default/a")
+    metadata = shown(cluster, "Pod", "default/a")["metadata"]
     assert metadata["deletionTimestamp"] == "2026-01-01T00:00:09Z"
     assert metadata["deletionGracePeriodSeconds"] == 9
 
 
 def test_group_initially_scheduled_condition_goes_from_false_to_true() -> None:
-    book = MemoryCluster(group("g", 1), pod("g-0", group="g"))
-    assert "status" not in shown(book, "PodGroup", "default/g")
-    book.decide()
-    (refused,) = shown(book, "PodGroup", "default/g")["status"]["conditions"]
+    cluster = MemoryCluster(group("g", 1), pod("g-0", group="g"))
+    assert "status" not in shown(cluster, "PodGroup", "default/g")
+    cluster.decide()
+    (refused,) = shown(cluster, "PodGroup", "default/g")["status"]["conditions"]
     assert (refused["type"], refused["status"], refused["reason"]) == (
         "PodGroupInitiallyScheduled",
         "False",
         "Unschedulable",
     )
     assert "observedGeneration" not in refused
-    book.apply([node("n")])
-    book.settle()
-    assert shown(book, "PodGroup", "default/g")["status"]["conditions"] == [
+    cluster.apply([node("n")])
+    cluster.settle()
+    assert shown(cluster, "PodGroup", "default/g")["status"]["conditions"] == [
         {
             "type": "PodGroupInitiallyScheduled",
             "status": "True",
@@ -115,21 +115,21 @@ def test_group_initially_scheduled_condition_goes_from_false_to_true() -> None:
     ]
 
 
-def _condition(book: MemoryCluster, kind: str) -> dict:
-    conditions = shown(book, "Pod", "default/a")["status"]["conditions"]
+def _condition(cluster: MemoryCluster, kind: str) -> dict:
+    conditions = shown(cluster, "Pod", "default/a")["status"]["conditions"]
     return next(each for each in conditions if each["type"] == kind)
 
 
 def test_observed_generation_of_condition_changes_only_with_new_attempt() -> None:
-    book = MemoryCluster(node("n1", cpu="1"), pod("a", cpu="2")).decide()
-    first = _condition(book, "PodScheduled")
-    book.wait(60).apply([pod("a", cpu="2", tolerations=[{"key": "spare", "operator": "Exists"}])])
-    assert shown(book, "Pod", "default/a")["metadata"]["generation"] == 2
-    assert _condition(book, "PodScheduled") == first
+    cluster = MemoryCluster(node("n1", cpu="1"), pod("a", cpu="2")).decide()
+    first = _condition(cluster, "PodScheduled")
+    cluster.wait(60).apply([pod("a", cpu="2", tolerations=[{"key": "spare", "operator": "Exists"}])])
+    assert shown(cluster, "Pod", "default/a")["metadata"]["generation"] == 2
+    assert _condition(cluster, "PodScheduled") == first
     assert first["observedGeneration"] == 1
-    book.wait(60).apply([node("n2", cpu="1")])
-    book.decide()
-    again = _condition(book, "PodScheduled")
+    cluster.wait(60).apply([node("n2", cpu="1")])
+    cluster.decide()
+    again = _condition(cluster, "PodScheduled")
     assert (again["observedGeneration"], again["message"][:4]) == (2, "0/2 ")
     assert again["lastTransitionTime"] == first["lastTransitionTime"]
 
@@ -137,41 +137,41 @@ def test_observed_generation_of_condition_changes_only_with_new_attempt() -> Non
 def test_disruption_condition_retains_generation_from_before_eviction() -> None:
     slow = pod("a", cpu="1", node="n1", terminationGracePeriodSeconds=40)
     slow["metadata"]["finalizers"] = ["example.com/hold"]
-    book = MemoryCluster(priority_class("high", 5), node("n1", cpu="1"), slow)
-    book.apply([pod("b", cpu="1", priorityClassName="high")])
-    book.decide()
-    before = _condition(book, "DisruptionTarget")
+    cluster = MemoryCluster(priority_class("high", 5), node("n1", cpu="1"), slow)
+    cluster.apply([pod("b", cpu="1", priorityClassName="high")])
+    cluster.decide()
+    before = _condition(cluster, "DisruptionTarget")
     assert before["observedGeneration"] == 1
-    changed = book.stored("Pod", "default/a")
+    changed = cluster.stored("Pod", "default/a")
     assert changed is not None
     assert changed["metadata"]["generation"] == 2
     changed["spec"]["tolerations"] = [{"key": "spare", "operator": "Exists"}]
-    book.apply([changed])
-    assert shown(book, "Pod", "default/a")["metadata"]["generation"] == 3
-    assert _condition(book, "DisruptionTarget") == before
+    cluster.apply([changed])
+    assert shown(cluster, "Pod", "default/a")["metadata"]["generation"] == 3
+    assert _condition(cluster, "DisruptionTarget") == before
 
 
 def test_a_node_and_a_class_are_shown_as_they_are() -> None:
-    book = MemoryCluster(node("n", labels={"rack": "a"}), priority_class("high", 5))
-    found = shown(book, "Node", "n")
+    cluster = MemoryCluster(node("n", labels={"rack": "a"}), priority_class("high", 5))
+    found = shown(cluster, "Node", "n")
     assert found["metadata"]["labels"]["rack"] == "a"
     assert found["metadata"]["resourceVersion"] == "1"
-    assert shown(book, "PriorityClass", "high")["value"] == 5
+    assert shown(cluster, "PriorityClass", "high")["value"] == 5
 
 
 def test_mutating_shown_object_does_not_change_state() -> None:
-    book = MemoryCluster(node("n"), pod("a")).decide()
-    before = shown(book, "Pod", "default/a")
+    cluster = MemoryCluster(node("n"), pod("a")).decide()
+    before = shown(cluster, "Pod", "default/a")
     before["metadata"].clear()
     before["spec"].clear()
-    assert shown(book, "Pod", "default/a")["metadata"]["name"] == "a"
+    assert shown(cluster, "Pod", "default/a")["metadata"]["name"] == "a"
 
 
 def test_records_are_listed_by_kind_in_creation_order() -> None:
-    book = MemoryCluster(node("n"), pod("b"), pod("a"), group("g", 1), priority_class("high", 5))
-    assert list(records_of(book.state, "Pod")) == ["default/b", "default/a"]
-    assert list(records_of(book.state, "Node")) == ["n"]
-    assert list(records_of(book.state, "PodGroup")) == ["default/g"]
-    assert list(records_of(book.state, "PriorityClass")) == ["high"]
-    assert list(records_of(book.state, "Workload")) == []
-    assert record_of(book.state, "Workload", "default/w") is None
+    cluster = MemoryCluster(node("n"), pod("b"), pod("a"), group("g", 1), priority_class("high", 5))
+    assert list(records_of(cluster.state, "Pod")) == ["default/b", "default/a"]
+    assert list(records_of(cluster.state, "Node")) == ["n"]
+    assert list(records_of(cluster.state, "PodGroup")) == ["default/g"]
+    assert list(records_of(cluster.state, "PriorityClass")) == ["high"]
+    assert list(records_of(cluster.state, "Workload")) == []
+    assert record_of(cluster.state, "Workload", "default/w") is None

@@ -16,12 +16,12 @@ from ganger.store.verify import verify_log
 from ganger.worker.cluster import Cluster
 from support.commands.cli_world import MemoryCluster, sample_cluster
 from support.objects.build import group, node, pod
-from support.running.api_world import BOOK, PODS, Api
+from support.running.api_world import GANGER_V1, PODS, Api
 from support.running.observed import FOREIGN, observed, read_changes
 
 
 @pytest.fixture
-def book(tmp_path: Path) -> Iterator[MemoryCluster]:
+def memory_cluster(tmp_path: Path) -> Iterator[MemoryCluster]:
     written = sample_cluster(tmp_path)
     with closing(written.store):
         yield written
@@ -46,8 +46,8 @@ def present(cluster: Cluster) -> list[object]:
     ]
 
 
-def test_prune_preserves_current_state_and_dry_run_predicts_result(book: MemoryCluster) -> None:
-    cluster, before = book.cluster, present(book.cluster)
+def test_prune_preserves_current_state_and_dry_run_predicts_result(memory_cluster: MemoryCluster) -> None:
+    cluster, before = memory_cluster.cluster, present(memory_cluster.cluster)
     for position in range(cluster.position + 1):
         assert prune(cluster, position, dry_run=True) == prune(cluster, position)
         assert present(cluster) == before
@@ -67,21 +67,23 @@ def test_prune_preserves_verdicts_of_other_schedulers(tmp_path: Path, path: Path
         assert present(cluster) == before
 
 
-def test_prune_refuses_corrupt_log(book: MemoryCluster) -> None:
-    with book.store.writing() as connection:
+def test_prune_refuses_corrupt_log(memory_cluster: MemoryCluster) -> None:
+    with memory_cluster.store.writing() as connection:
         connection.exec_driver_sql("UPDATE events SET hash = X'00' WHERE position = 2")
     with pytest.raises(CorruptLog) as found:
-        prune(book.cluster, 15)
-    assert (found.value.position, book.cluster.log.begins_after()) == (2, 0)
+        prune(memory_cluster.cluster, 15)
+    assert (found.value.position, memory_cluster.cluster.log.begins_after()) == (2, 0)
 
 
-def test_a_worker_starts_a_pod_whose_creation_was_pruned_before_it_looked(book: MemoryCluster) -> None:
-    other, placed = reopened(book.cluster), pod("placed")
+def test_a_worker_starts_a_pod_whose_creation_was_pruned_before_it_looked(
+    memory_cluster: MemoryCluster,
+) -> None:
+    other, placed = reopened(memory_cluster.cluster), pod("placed")
     placed["spec"]["nodeName"] = "n1"
     other.apply([placed])
     other.apply([node("n3")])
     prune(other, other.position)
-    assert book.wait(60).cluster.state.pods["default/placed"].phase == "Running"
+    assert memory_cluster.wait(60).cluster.state.pods["default/placed"].phase == "Running"
 
 
 @pytest.mark.sampled(every=2)
@@ -99,7 +101,7 @@ def test_lagging_server_survives_prune_and_returns_410_for_old_positions(store: 
         assert api.client.get(f"/ui/{page}").status_code == 200
     gone = 410, "Expired", f"position 2 is not in the log, which begins after position {begins}"
     for path in "log?after=2", "log?after=2&subject=pod/default/a", "namespaces/default/pods/a/why?at=2":
-        assert api.refused("GET", f"{BOOK}/{path}") == gone
-    assert api.refused("GET", f"{BOOK}/log?after=2", headers={"accept": "text/event-stream"}) == gone
+        assert api.refused("GET", f"{GANGER_V1}/{path}") == gone
+    assert api.refused("GET", f"{GANGER_V1}/log?after=2", headers={"accept": "text/event-stream"}) == gone
     assert '"code":410' in api.client.get(f"{PODS}?watch=1&resourceVersion=2").text
     api.clusters.close()

@@ -374,7 +374,7 @@ class Pod(Object):
     status: PodStatus | None = None
 
     @property
-    def asked(self) -> PodSpec:
+    def ensured_spec(self) -> PodSpec:
         """The spec, created if it is missing."""
         if self.spec is None:
             self.spec = PodSpec()

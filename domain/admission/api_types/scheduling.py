@@ -97,7 +97,7 @@ class PodGroup(Object):
     status: PodGroupStatus | None = None
 
     @property
-    def asked(self) -> PodGroupSpec:
+    def ensured_spec(self) -> PodGroupSpec:
         """The spec, created if it is missing."""
         if self.spec is None:
             self.spec = PodGroupSpec()
@@ -124,7 +124,7 @@ class CompositePodGroup(Object):
     status: CompositePodGroupStatus | None = None
 
     @property
-    def asked(self) -> CompositePodGroupSpec:
+    def ensured_spec(self) -> CompositePodGroupSpec:
         """The spec, created if it is missing."""
         if self.spec is None:
             self.spec = CompositePodGroupSpec()
@@ -170,7 +170,7 @@ class Workload(Object):
     spec: WorkloadSpec | None = None
 
     @property
-    def asked(self) -> WorkloadSpec:
+    def ensured_spec(self) -> WorkloadSpec:
         """The spec, created if it is missing."""
         if self.spec is None:
             self.spec = WorkloadSpec()

@@ -49,7 +49,7 @@ def on_pod_changed(state: State, pod: Pod, position: int, *, was_placed: bool, i
     for node, errors in list(by_node.items()) if pod.spec.extended else ():
         if node == pod.node and is_admitted:
             del by_node[node]
-            state.queue.note(ChangeKind.FREED, position)
+            state.queue.record_change(ChangeKind.FREED, position)
         elif errors.probe == pod.key and not is_placed:
             by_node[node] = replace(errors, probe=None)
         elif (

@@ -43,13 +43,13 @@ class PodsByNode:
 
     def add(self, node: str, key: str) -> None:
         self._keys.setdefault(node, {})[key] = None
-        self.note(node)
+        self.mark_node_changed(node)
 
     def remove(self, node: str, key: str) -> None:
         del self._keys[node][key]
-        self.note(node)
+        self.mark_node_changed(node)
 
-    def note(self, node: str) -> None:
+    def mark_node_changed(self, node: str) -> None:
         """Mark `node` as changed in all caches."""
         for _, changed in self._derived.values():
             changed.add(node)
@@ -127,7 +127,7 @@ class GpuPart:
     def mark_node_changed(self, node: str) -> None:
         """Record that the expected end of a Pod on `node` has changed."""
         if self._residents is not None:
-            self._residents.note(node)
+            self._residents.mark_node_changed(node)
 
 
 # The records of what has gone wrong under the policy `gpu`. The modules beside this one fold them.

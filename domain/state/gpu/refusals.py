@@ -60,7 +60,7 @@ def apply_node_refused(state: State, refused: ev.NodeRefused, position: int, at:
     # 3. Device errors count against the node itself.
     if refused.reason == node_closures.DEVICE_ERROR and pod.spec.extended and refused.node in state.nodes:
         node_closures.record_device_error(state, refused.node, job, at)
-    state.queue.note(ChangeKind.FREED, position)  # capacity that was kept on that node moves
+    state.queue.record_change(ChangeKind.FREED, position)  # capacity that was kept on that node moves
 
 
 def _requeue_with_backoff(

@@ -55,6 +55,6 @@ def replica_template_faults(path: str, pod: Pod, claimed: Collection[str]) -> Fa
     """Yield the errors in the template at `path`, whose Pods must run until they are deleted."""
     at = f"{path}.spec.restartPolicy"
     yield from (each for each in template_faults(path, pod, claimed) if each.field != at)
-    yield from enum_faults(at, pod.asked.restart_policy, ("Always",))
-    if pod.asked.active_deadline_seconds is not None:
+    yield from enum_faults(at, pod.ensured_spec.restart_policy, ("Always",))
+    if pod.ensured_spec.active_deadline_seconds is not None:
         yield faults.forbidden(f"{path}.spec.activeDeadlineSeconds", "not supported in this kind")

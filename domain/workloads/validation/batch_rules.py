@@ -83,7 +83,7 @@ def job_spec_faults(path: str, spec: JobSpec, pod: Pod, claimed: Collection[str]
     yield from _completion_mode_faults(path, spec)
     yield from _failure_policy_faults(path, spec)
     yield from _gang_policy_faults(f"{path}.scheduling.schedulingPolicy", spec)
-    at, policy = f"{path}.template.spec.restartPolicy", pod.asked.restart_policy
+    at, policy = f"{path}.template.spec.restartPolicy", pod.ensured_spec.restart_policy
     yield from (each for each in template_faults(f"{path}.template", pod, claimed) if each.field != at)
     if policy == "Always":
         yield faults.required(at, 'valid values: "OnFailure", "Never"')

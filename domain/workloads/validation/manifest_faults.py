@@ -61,7 +61,10 @@ _BUILT_IN: Final[Mapping[str, tuple[type[Object], Callable[[Any], Faults]]]] = {
     "DaemonSet.apps": (apps.DaemonSet, replica_or_daemon_set_faults),
     "Deployment.apps": (apps.Deployment, deployment_faults),
     "Job.batch": (batch.BatchJob, job_faults),
-    "Pod": (Pod, lambda pod: runtime_field_faults(pod.asked)),  # the cluster that admits it checks the rest
+    "Pod": (
+        Pod,
+        lambda pod: runtime_field_faults(pod.ensured_spec),
+    ),  # the cluster that admits it checks the rest
     "ReplicaSet.apps": (apps.ReplicaSet, replica_or_daemon_set_faults),
     "StatefulSet.apps": (apps.StatefulSet, stateful_set_faults),
 }

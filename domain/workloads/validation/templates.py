@@ -31,7 +31,7 @@ def pod_from_template(template: PodTemplateSpec | None) -> Pod:
 
 def template_faults(path: str, pod: Pod, claimed: Collection[str] = ()) -> Faults:
     """The errors in the template of `pod`, at `path`. Its controller adds the volumes that are `claimed`."""
-    for fault in (*pod_faults(pod), *runtime_field_faults(pod.asked, claimed)):
+    for fault in (*pod_faults(pod), *runtime_field_faults(pod.ensured_spec, claimed)):
         yield replace(fault, field=f"{path}.{fault.field}")
 
 

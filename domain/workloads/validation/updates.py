@@ -123,7 +123,7 @@ def _normalized_template(spec: Json) -> dict[str, Any] | None:
         pod = pod_from_template(PodTemplateSpec.read(spec.get("template")))
     except WrongTypes:
         return None
-    pod_spec = pod.asked
+    pod_spec = pod.ensured_spec
     pod_spec.service_account_name, pod_spec.service_account = (
         pod_spec.service_account_name or pod_spec.service_account,
         None,

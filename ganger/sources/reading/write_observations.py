@@ -54,13 +54,13 @@ def write_sources_to_log(
     first = list(islice(moments, BATCH_SIZE))
     clock.advance_to(first[0].at if first else clock.now())
     inference = VersionInference(max((source.minor for source in sources), default=0))
-    minor, evidence = inference.note(moment.seen for moment in first)
+    minor, evidence = inference.infer_version(moment.seen for moment in first)
     observed = ClusterObserved(cluster=uid, source=kinds, lacks=lacks, minor=minor, minor_from=evidence)
     cluster.append_observed([observed, *declaration_events(cluster.state, declarations)])
     for at, together in groupby(chain(first, moments), key=lambda moment: moment.at):
         clock.advance_to(max(at, clock.now()))
         while part := list(islice(together, BATCH_SIZE)):
-            upgrade = observed.version_change_events(inference.note(moment.seen for moment in part))
+            upgrade = observed.version_change_events(inference.infer_version(moment.seen for moment in part))
             observed = upgrade[0] if upgrade else observed
             payloads = [*upgrade, *_observe_all(observer, part, clock.now())]
             unread += [payload for payload in payloads if isinstance(payload, NotUnderstood)]

@@ -399,7 +399,7 @@ class _JobPlanner:
             self._left_out |= dict.fromkeys(unchecked_clauses(top.manifest) if sets else ())
         maker = PodMaker(self._job.ref.name[:200], shared, self._job.pods, self._state.pods)
         for role, pods in sets:
-            spec = _with_scheduling_group(pod_with_defaults(pods).asked.dump(), group)
+            spec = _with_scheduling_group(pod_with_defaults(pods).ensured_spec.dump(), group)
             claims = PlannedClaims(self._trial, self._namespace, pods["spec"])
             for volume, why in claims.left_out.items():
                 self._left_out[f"its volume {volume} {why}"] = None

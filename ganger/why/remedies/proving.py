@@ -68,7 +68,7 @@ class RemedyResults(NamedTuple):
 class RemedyCache(Protocol):
     """A cache of search results, with a budget of its own for a miss."""
 
-    def kept(self, case: Case, find: Callable[[SearchBudget], RemedyResults]) -> RemedyResults: ...
+    def cached_or_find(self, case: Case, find: Callable[[SearchBudget], RemedyResults]) -> RemedyResults: ...
 
 
 def with_remedies(
@@ -84,7 +84,7 @@ def with_remedies(
         if isinstance(budget, SearchBudget):
             budget.scale_to_cluster(case.state)
             return _RemedyTests(case, findings, budget).run()
-        return budget.kept(case, lambda own: _RemedyTests(case, findings, own).run())
+        return budget.cached_or_find(case, lambda own: _RemedyTests(case, findings, own).run())
     except PluginError as error:
         if case.level > 1:
             raise

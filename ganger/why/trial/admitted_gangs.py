@@ -143,7 +143,7 @@ def pod_with_defaults(pods: Mapping[str, Any]) -> Pod:
     """One Pod of a set, as an API server completes it. Raises BadRequest for a wrong type."""
     metadata = {"labels": pods["labels"], "name": "a", "namespace": "a"}
     pod = decode(Pod, POD, POD.version, {"metadata": metadata, "spec": pods["spec"]})
-    for container in pod.asked.containers or ():
+    for container in pod.ensured_spec.containers or ():
         container.name = container.name or "main"  # a PodGroup of Volcano gives only the requests of its Pods
     set_defaults(pod)
     return pod
@@ -164,7 +164,7 @@ def _planned_pod_events(trial: Trial, group: Group) -> Iterator[Payload]:
         )
     numbers = count(1)
     for pods, priority in zip(sets, priorities, strict=True):
-        template = pod_with_defaults(pods).asked.dump()
+        template = pod_with_defaults(pods).ensured_spec.dump()
         claims = PlannedClaims(trial, group.namespace, pods["spec"])
         for number in islice(numbers, pods["number"]):
             name = f"member {number}"  # no Pod can be called so

@@ -17,7 +17,7 @@ from ganger.api.auth.guard import RECHECK_US
 from ganger.api.auth.rules import OPEN_PATHS, READ_ONLY_POSTS, access_rules
 from ganger.store.errors import StoreError
 from support.objects.build import node, pod
-from support.running.api_world import BOOK, NODES, PODS, Api
+from support.running.api_world import GANGER_V1, NODES, PODS, Api
 from support.running.tokens import bearer, require_tokens, write_tokens
 
 ADMIN = {"namespaces": ["*"], "write": True}
@@ -57,7 +57,7 @@ def test_403_is_identical_for_present_deleted_and_unknown_objects(api: Api, tmp_
     before = api.served.cluster.position
     api.client.delete(f"{PODS}/gone").raise_for_status()
     require_tokens(api, tmp_path, ada={"namespaces": ["default"]}, bob={"namespaces": ["b"]})
-    own = f"{BOOK}/namespaces/default/po/NAME"
+    own = f"{GANGER_V1}/namespaces/default/po/NAME"
     for path, resource in [
         (f"{PODS}/NAME?at={before}", "pods"),
         (f"{own}/why", "pods/why"),
@@ -113,7 +113,7 @@ def test_read_only_token_or_server_returns_403_for_every_write(api: Api, tmp_pat
         if method != "GET":
             code = api.client.request(method, _example_path(path), json={}).status_code
             assert code == (200 if path in READ_ONLY_POSTS else 403), path
-    assert api.refused("POST", f"{BOOK}/whatif", json={"save": "fork"})[0] == 403
+    assert api.refused("POST", f"{GANGER_V1}/whatif", json={"save": "fork"})[0] == 403
 
 
 def test_token_can_read_list_and_save_only_its_allowed_clusters(api: Api, tmp_path: Path) -> None:
@@ -125,7 +125,7 @@ def test_token_can_read_list_and_save_only_its_allowed_clusters(api: Api, tmp_pa
     assert api.refused("GET", f"/clusters/stage-hidden{PODS}/a")[0] == 403
     for page in ("/ui/clusters", "/ui/find?object=stag"):
         assert set(re.findall(r"/clusters/(stage[\w-]*)", api.client.get(page).text)) == {"stage"}
-    saved = [api.client.post(f"{BOOK}/whatif", json={"save": name}) for name in ("fork", "other")]
+    saved = [api.client.post(f"{GANGER_V1}/whatif", json={"save": name}) for name in ("fork", "other")]
     assert [reply.status_code for reply in saved] == [200, 403]
 
 
@@ -135,7 +135,7 @@ def test_log_records_authenticated_actor_with_a_user_prefix(api: Api, tmp_path: 
     api.post(NODES, node("n"))
     api.post(f"{PODS}?fieldValidation=Warn", pod("a"), pod("b"))
     api.client.delete(f"{PODS}/b").raise_for_status()
-    assert {each["event"]["actor"] for each in api.get(f"{BOOK}/log")["items"]} == {"user:scheduler"}
+    assert {each["event"]["actor"] for each in api.get(f"{GANGER_V1}/log")["items"]} == {"user:scheduler"}
 
 
 def test_unauthenticated_routes_reveal_no_cluster_names(api: Api, tmp_path: Path) -> None:
@@ -150,7 +150,7 @@ def test_unauthenticated_routes_reveal_no_cluster_names(api: Api, tmp_path: Path
 
 
 @pytest.mark.parametrize("lost", [{"expires": "2001-01-01T00:00:00Z"}, {"namespaces": ["b"]}], ids=str)
-@pytest.mark.parametrize(("path", "query"), [(PODS, b"watch=1"), (f"{BOOK}/log", b"")])
+@pytest.mark.parametrize(("path", "query"), [(PODS, b"watch=1"), (f"{GANGER_V1}/log", b"")])
 def test_watch_and_log_streams_end_when_the_token_loses_access(
     api: Api, tmp_path: Path, path: str, query: bytes, lost: dict[str, Any]
 ) -> None:

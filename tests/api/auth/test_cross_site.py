@@ -7,7 +7,7 @@ from fastapi.testclient import TestClient
 
 from ganger.api.cross_site import CrossSiteGuard
 from support.objects.build import pod
-from support.running.api_world import BOOK, PODS, Api, status_of
+from support.running.api_world import GANGER_V1, PODS, Api, status_of
 
 OTHER_SITE = (403, "Forbidden", "requests by web pages of other sites are refused")
 
@@ -40,7 +40,15 @@ def test_host_header_may_be_localhost_an_ip_or_a_configured_name(hosts: str) -> 
 )
 def test_unknown_or_malformed_host_header_is_rejected_even_for_get(api: Api, hosts: str) -> None:
     for host in hosts.split():
-        for path in ("/livez", "/metrics", "/ui", "/clusters/default/ui", PODS, f"{BOOK}/queue", "/nothing"):
+        for path in (
+            "/livez",
+            "/metrics",
+            "/ui",
+            "/clusters/default/ui",
+            PODS,
+            f"{GANGER_V1}/queue",
+            "/nothing",
+        ):
             code, reason, message = api.refused("GET", path, headers={"Host": host})
             assert (code, reason) in [(403, "Forbidden"), (400, "BadRequest")]
             assert message.startswith(f'Host: Invalid value: "{host}": must be ')
@@ -100,7 +108,7 @@ def test_same_origin_requests_may_read_and_write(api: Api, headers: dict[str, st
 def test_cross_site_navigation_is_allowed_for_get_but_not_post(api: Api) -> None:
     followed = {"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "navigate", "Sec-Fetch-Dest": "document"}
     assert api.client.get("/ui", headers=followed).status_code == 200
-    assert api.refused("POST", f"{BOOK}/replay", headers=followed) == OTHER_SITE
+    assert api.refused("POST", f"{GANGER_V1}/replay", headers=followed) == OTHER_SITE
 
 
 @pytest.mark.parametrize(
@@ -113,11 +121,11 @@ def test_body_with_missing_or_form_content_type_returns_415(api: Api, media_type
     for method in ("POST", "PUT", "PATCH", "DELETE"):
         path = PODS if method == "POST" else f"{PODS}/p"
         assert api.refused(method, path, content=b"{}", headers=headers)[:2] == (415, "UnsupportedMediaType")
-    assert api.refused("POST", f"{BOOK}/whatif", content=b"{}", headers=headers)[0] == 415
-    assert api.refused("PUT", f"{BOOK}/config", content=b"{}", headers=headers)[0] == 415
+    assert api.refused("POST", f"{GANGER_V1}/whatif", content=b"{}", headers=headers)[0] == 415
+    assert api.refused("PUT", f"{GANGER_V1}/config", content=b"{}", headers=headers)[0] == 415
 
 
 def test_request_without_a_body_needs_no_content_type(api: Api) -> None:
     api.post(PODS, pod("p"))
-    assert api.client.post(f"{BOOK}/whatif").status_code == 200
+    assert api.client.post(f"{GANGER_V1}/whatif").status_code == 200
     assert api.client.delete(f"{PODS}/p").status_code == 200

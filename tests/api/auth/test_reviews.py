@@ -15,7 +15,7 @@ from ganger.api.auth.server_options import ServerOptions
 from ganger.sources.api_server.errors import ClusterError
 from ganger.sources.api_server.opening import find_access
 from support.api_servers.scripted_api_server import Reply, ScriptedApiServer, http_reply, write_kubeconfig
-from support.running.api_world import BOOK, CORE, NODES, PODS, SCHEDULING, Api
+from support.running.api_world import CORE, GANGER_V1, NODES, PODS, SCHEDULING, Api
 from support.running.tokens import bearer, token_of
 
 ADA = {"uid": "7", "groups": ["research"], "extra": {"scopes": ["read"]}}
@@ -54,14 +54,14 @@ def kubernetes(api: Api, tmp_path: Path) -> Iterator[ScriptedApiServer]:
             "verb=patch resource=podgroups group=scheduling.k8s.io namespace=a name=b",
         ),
         (
-            f"GET /clusters/default{BOOK}/namespaces/%61/PG%2Fb/why/",
+            f"GET /clusters/default{GANGER_V1}/namespaces/%61/PG%2Fb/why/",
             "verb=get resource=podgroups group=scheduling.k8s.io subresource=why namespace=a name=b",
         ),
-        (f"GET {BOOK}/no/a/history", "verb=get resource=nodes subresource=history name=a"),
-        (f"POST {BOOK}/whatif", "verb=create resource=pods subresource=whatif"),
-        (f"GET {BOOK}/log/3", f"verb=get path={BOOK}/log"),
-        (f"GET {BOOK}/state%0A", f"verb=get path={BOOK}/state"),
-        (f"PUT {BOOK}/config", f"verb=put path={BOOK}/config"),
+        (f"GET {GANGER_V1}/no/a/history", "verb=get resource=nodes subresource=history name=a"),
+        (f"POST {GANGER_V1}/whatif", "verb=create resource=pods subresource=whatif"),
+        (f"GET {GANGER_V1}/log/3", f"verb=get path={GANGER_V1}/log"),
+        (f"GET {GANGER_V1}/state%0A", f"verb=get path={GANGER_V1}/state"),
+        (f"PUT {GANGER_V1}/config", f"verb=put path={GANGER_V1}/config"),
     ],
 )
 def test_each_request_sends_the_matching_subject_access_review(

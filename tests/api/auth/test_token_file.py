@@ -7,7 +7,7 @@ import pytest
 from ganger.api.auth.token_file import BadTokenFile, TokenFile
 from ganger.domain.kube.times import rfc3339
 from support.objects.build import pod
-from support.running.api_world import BOOK, CORE, NODES, PODS, Api
+from support.running.api_world import CORE, GANGER_V1, NODES, PODS, Api
 from support.running.tokens import bearer, require_tokens, write_tokens
 
 ENTRY = "user: a, token: secret-0123456789, namespaces: [a]"
@@ -17,7 +17,7 @@ def test_tenant_token_opens_own_pages_but_not_metrics_or_namespace_delete(api: A
     require_tokens(api, tmp_path, ada={"namespaces": ["default"], "write": True})
     api.client.headers.update(bearer("ada"))
     api.post(PODS, pod("a"))
-    own = [f"{BOOK}/{name}" for name in ("queue", "timeline", "log?subject=pod/a", "config")]
+    own = [f"{GANGER_V1}/{name}" for name in ("queue", "timeline", "log?subject=pod/a", "config")]
     for path in (*own, NODES, "/apis", "/ui", "/ui/pods", "/ui/nodes", "/ui/namespaces/default/pods/a"):
         assert api.client.get(path).status_code == 200, path
     assert api.refused("DELETE", f"{CORE}/namespaces/default")[0] == 403

@@ -428,15 +428,15 @@ def test_watcher_too_far_behind_gets_a_410_error(live: Live, monkeypatch: pytest
     live.clusters.close()
 
 
-def _stored_cluster(store: Store, log: EventLog, book: MemoryCluster) -> Cluster:
-    """The history of `book` as a cluster of `store`."""
-    firsts = [*book.batches, len(book.events) + 1]
+def _stored_cluster(store: Store, log: EventLog, memory_cluster: MemoryCluster) -> Cluster:
+    """The history of `memory_cluster` as a cluster of `store`."""
+    firsts = [*memory_cluster.batches, len(memory_cluster.events) + 1]
     for first, after in pairwise(firsts):
-        batch = book.events[first - 1 : after - 1]
+        batch = memory_cluster.events[first - 1 : after - 1]
         log.append(
             [draft_event(event.payload, actor="test") for event in batch], at=batch[0].at, expected=first - 1
         )
-    return Cluster.open(store, log.stream, clock=VirtualClock(book.now))
+    return Cluster.open(store, log.stream, clock=VirtualClock(memory_cluster.now))
 
 
 async def _read_all(lines: AsyncIterator[bytes]) -> list[dict[str, Any]]:
@@ -477,15 +477,18 @@ SELECTIONS = [
 
 @pytest.mark.sampled(every=2)
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
-@given(book=memory_clusters(min_size=5), data=st.data())
+@given(memory_cluster=memory_clusters(min_size=5), data=st.data())
 def test_list_followed_by_watch_yields_same_objects_as_a_later_list(
-    new_log: Callable[[], EventLog], monkeypatch: pytest.MonkeyPatch, book: MemoryCluster, data: st.DataObject
+    new_log: Callable[[], EventLog],
+    monkeypatch: pytest.MonkeyPatch,
+    memory_cluster: MemoryCluster,
+    data: st.DataObject,
 ) -> None:
     monkeypatch.setattr("ganger.api.kubernetes.watch_stream.BOOKMARK_S", 0.0)
     log = new_log()
-    cluster = _stored_cluster(log.store, log, book)
+    cluster = _stored_cluster(log.store, log, memory_cluster)
     broadcast = Broadcast(cluster, Tail(log.store, log.stream))
-    begin, end = data.draw(st.integers(0, len(book.events))), len(book.events)
+    begin, end = data.draw(st.integers(0, len(memory_cluster.events))), len(memory_cluster.events)
     before, now = cluster.state_at(begin), cluster.state_at(end)
     for selection in data.draw(st.lists(st.sampled_from(SELECTIONS), min_size=1, max_size=3)):
         resource = Resource(selection.kind, selection.kind.version)

@@ -23,7 +23,7 @@ from ganger.why.waiting.overview import CheckTimeLimit
 from support.objects.build import node, pod
 from support.pages.html_pages import Page
 from support.paths import TESTS
-from support.running.api_world import BOOK, Api
+from support.running.api_world import GANGER_V1, Api
 from support.running.observed import added, as_listed, observed
 from support.running.tokens import bearer, require_tokens
 
@@ -222,7 +222,7 @@ def test_no_page_labels_a_kueue_workload_as_a_podgroup(backlog: Api) -> None:
             _page(backlog, path).text.replace("CompositePodGroups", "").replace("Workloads and PodGroups", "")
         )
         assert not re.findall(r".{,60}PodGroup.{,40}", text), path
-    told = backlog.get(f"{BOOK}/namespaces/n04/jobs/train/history?view=story")["items"]
+    told = backlog.get(f"{GANGER_V1}/namespaces/n04/jobs/train/history?view=story")["items"]
     assert "says of Workload job-train" in " ".join(each.get("details", "") for each in told)
 
 

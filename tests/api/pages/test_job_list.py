@@ -19,7 +19,7 @@ from ganger.sources.reading.write_observations import write_sources_to_log
 from support.objects.build import group, node, pod
 from support.pages.html_pages import Page
 from support.paths import REPO
-from support.running.api_world import BOOK, Api
+from support.running.api_world import GANGER_V1, Api
 from support.suite.rounds import sample
 
 CLUSTERS = REPO / "examples" / "clusters"
@@ -40,7 +40,7 @@ def test_job_list_counts_match_the_why_route_and_the_metrics(api: Api, dump: Pat
     with open_file_source(dump, dump.name, ReadTally()) as source:
         assert write_sources_to_log(api.served.cluster, api.clock, [source]) == []
     api.clusters.metrics.jobs.patience_s, api.clusters.metrics.jobs.pause = 60, 0
-    told, page = api.get(f"{BOOK}/why")["items"], _page(api, "/ui")
+    told, page = api.get(f"{GANGER_V1}/why")["items"], _page(api, "/ui")
     jobs, gpus = Counter[str](), 0
     for family in text_string_to_metric_families(api.client.get("/metrics").text):
         for each in family.samples:

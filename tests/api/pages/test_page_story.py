@@ -12,7 +12,7 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
 from support.objects.build import group, node, pod
 from support.pages.html_pages import Page
-from support.running.api_world import BOOK, GROUPS, NODES, PODS, Api
+from support.running.api_world import GANGER_V1, GROUPS, NODES, PODS, Api
 
 GANG = "/ui/namespaces/default/podgroups/g"
 HOUR = 3_600 * SECOND
@@ -169,7 +169,7 @@ def test_node_map_notes_that_it_is_newer_than_the_last_attempt(api: Api) -> None
     api.settle()
     api.served.cluster.delete([(POD, "default/holder-0")], grace=0)
     text = _text(api)
-    told = api.get(f"{BOOK}/namespaces/default/podgroups/g/why")
+    told = api.get(f"{GANGER_V1}/namespaces/default/podgroups/g/why")
     assert shorten_gpu_amounts(told["findings"][0]["clauses"][0]) in text
     assert told["findings"][0]["clauses"][0].startswith("it needs 4 nodes with 8 nvidia.com/gpu free, 3 have")
     assert f"as of position {api.served.cluster.position}; its last attempt was at position" in text

@@ -32,7 +32,7 @@ from ganger.worker.cycle_worker import Worker
 from support.objects.build import group, node, pod
 from support.pages.html_pages import Page
 from support.paths import REPO
-from support.running.api_world import BOOK, GROUPS, NODES, PODS, Api
+from support.running.api_world import GANGER_V1, GROUPS, NODES, PODS, Api
 from support.running.observed import recorded
 from support.suite.rounds import rounds, sample
 
@@ -154,7 +154,7 @@ GANG = "/namespaces/default/podgroups/g"
 
 
 def test_gang_page_contains_the_why_answer_and_the_history(rejected: Api) -> None:
-    told = rejected.get(f"{BOOK}{GANG}/why?deadline={LONG_S}")
+    told = rejected.get(f"{GANGER_V1}{GANG}/why?deadline={LONG_S}")
     page = _page(rejected, f"/ui{GANG}")
     assert told["wouldHelp"]
     (shape,) = told["shapes"]
@@ -267,12 +267,12 @@ def test_page_shows_taint_obstacles_and_preemption_candidates(api: Api, level: i
     apply([pod("urgent", cpu="2", priorityClassName="high")])
     apply([group("g", min_count=5), *(pod(f"g-{number}", cpu="3", group="g") for number in range(5))])
     api.settle()
-    gang = api.get(f"{BOOK}{GANG}/why?level={level}")
+    gang = api.get(f"{GANGER_V1}{GANG}/why?level={level}")
     assert any("dedicated" in each for shape in gang["shapes"] for each in shape["obstacles"])
     urgent = "/namespaces/default/pods/urgent"
-    events = [each["event"] for each in api.get(f"{BOOK}{urgent}/history")["items"]]
+    events = [each["event"] for each in api.get(f"{GANGER_V1}{urgent}/history")["items"]]
     refused = next(each["position"] for each in events if each["type"] == "GroupAttempted")
-    told = api.get(f"{BOOK}{urgent}/why?level={level}&at={refused}&deadline={LONG_S}")
+    told = api.get(f"{GANGER_V1}{urgent}/why?level={level}&at={refused}&deadline={LONG_S}")
     assert level == 1 or len(told["preemption"]["candidates"]) == 2
     assert _missing(told, _page(api, f"/ui{urgent}?level={level}&at={refused}")) == []
     _assert_pages_match_why(api, "", level)
@@ -295,7 +295,7 @@ def test_observed_gang_page_shows_scheduler_message_and_gangers_verdict(api: Api
     with open_file_source(file, file.name, ReadTally()) as source:
         assert write_sources_to_log(api.served.cluster, api.clock, [source]) == []
     gang = "/namespaces/default/podgroups/train"
-    told = api.get(f"{BOOK}{gang}/why")
+    told = api.get(f"{GANGER_V1}{gang}/why")
     page = _page(api, f"/ui{gang}")
     assert f"Said by {told['scheduler']['name']}, since " in page.text
     assert "ganger agrees" in page.text
@@ -343,7 +343,7 @@ def test_remedy_search_failures_are_shown_under_would_help(
 ) -> None:
     monkeypatch.setattr(search_budget, "SURVIVED_ERRORS", (KeyError,))
     monkeypatch.setattr(job_search, "search_changes_on", Mock(side_effect=KeyError("a fault")))
-    failures = rejected.get(f"{BOOK}{GANG}/why")["wouldHelpFailures"]
+    failures = rejected.get(f"{GANGER_V1}{GANG}/why")["wouldHelpFailures"]
     helps = _page(rejected, f"/ui{GANG}").text.partition("Would help")[2]
     assert failures
     assert all(each in helps for each in failures)

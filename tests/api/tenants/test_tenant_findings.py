@@ -10,7 +10,7 @@ from ganger.sources.reading.files import ReadTally, open_file_source
 from ganger.sources.reading.write_observations import write_sources_to_log
 from support.pages.html_pages import Page
 from support.questions.asking import REPORTS, report
-from support.running.api_world import BOOK
+from support.running.api_world import GANGER_V1
 from support.running.tokens import bearer, require_tokens
 from support.suite.rounds import sample
 
@@ -41,12 +41,12 @@ def test_tenant_gets_its_own_findings_without_names_of_other_tenants(api, tmp_pa
     (job, _, namespace), objects = CASES[name]["ask"], report(name)
     _serve(api, tmp_path, [*objects, *_other_tenant_copy(objects, namespace)], namespace)
     path = f"/namespaces/{namespace}/{job.replace('/', 's/')}"
-    urls = (f"{BOOK}{path}/why", f"{BOOK}{path}/why?at={api.served.cluster.position}", f"/ui{path}")
-    for url in (*urls, f"{BOOK}/log?limit=1000", f"{BOOK}/queue", "/ui", "/ui/find?object=tun"):
+    urls = (f"{GANGER_V1}{path}/why", f"{GANGER_V1}{path}/why?at={api.served.cluster.position}", f"/ui{path}")
+    for url in (*urls, f"{GANGER_V1}/log?limit=1000", f"{GANGER_V1}/queue", "/ui", "/ui/find?object=tun"):
         reply = api.client.get(url, headers=READER)
         assert reply.status_code == 200, (url, reply.text)
         assert not SECRET.findall(reply.text), url
-    assert SECRET.search(api.client.get(f"{BOOK}/log?limit=1000", headers=ADMIN).text)
+    assert SECRET.search(api.client.get(f"{GANGER_V1}/log?limit=1000", headers=ADMIN).text)
     whole, shown = (api.get(urls[0], **user)["findings"] for user in (ADMIN, READER))
     assert [each["code"] for each in shown] == [each["code"] for each in whole]
     if name != "webhook-down":  # the name of a webhook can be that of another tenant
@@ -75,8 +75,8 @@ def test_webhook_configuration_in_the_log_is_visible_only_to_admins(api, tmp_pat
         "webhooks": [webhook],
     }
     _serve(api, tmp_path, [*report("suspended"), configuration], "team-ba")
-    assert "zzhook.example.com" in api.client.get(f"{BOOK}/log?limit=1000", headers=ADMIN).text
-    assert not SECRET.findall(api.client.get(f"{BOOK}/log?limit=1000", headers=READER).text)
+    assert "zzhook.example.com" in api.client.get(f"{GANGER_V1}/log?limit=1000", headers=ADMIN).text
+    assert not SECRET.findall(api.client.get(f"{GANGER_V1}/log?limit=1000", headers=READER).text)
 
 
 @pytest.mark.parametrize(

@@ -32,13 +32,13 @@ from support.objects.devices import claim, request
 from support.objects.two_tenants import HOST, THEIRS, observe, secrets_of, simulate
 from support.pages.html_pages import Page
 from support.running.advising import Advising, refused
-from support.running.api_world import BOOK, CORE, PODS, Api
+from support.running.api_world import CORE, GANGER_V1, PODS, Api
 from support.running.observed import FOREIGN, NATIVE, read_changes
 from support.running.tokens import bearer, require_tokens, token_of
 from support.suite.rounds import rounds, sample
 
 READER, ADMIN = bearer("ada"), bearer("root")
-OURS = f"{BOOK}/namespaces/default"
+OURS = f"{GANGER_V1}/namespaces/default"
 
 ALIKE = re.compile(r"batch[\w-]*-[023]\b")
 """All members of a recorded gang but one. They are left out to save time."""
@@ -114,7 +114,7 @@ def _filtered_routes(api: Api, past: int) -> set[str]:
     """Check all routes. Returns the last word of those which answer both users, and have names for one."""
     secrets, found = secrets_of(api), set()
     for number, (route, method, url) in enumerate(_requests(api, past)):
-        is_sought = route not in found and (route.startswith(BOOK) or route.endswith("/events"))
+        is_sought = route not in found and (route.startswith(GANGER_V1) or route.endswith("/events"))
         if number % EVERY and not is_sought:
             continue
         is_new = _request_no_leak(api, secrets, method, url).is_success and route not in found
@@ -183,7 +183,7 @@ def test_volumes_and_devices_leak_no_claim_names_of_another_tenant(api: Api) -> 
     for manifests in ([*shared, *theirs], [*own, attachment]):
         api.served.cluster.apply(manifests)
         Worker(api.served.cluster).advance(api.clock, api.clock.now() + 1)
-    urls = [f"{BOOK}/log", f"{BOOK}/diff?from=1", f"{BOOK}/diff?from=9"]
+    urls = [f"{GANGER_V1}/log", f"{GANGER_V1}/diff?from=1", f"{GANGER_V1}/diff?from=9"]
     assert all("pvc-zzdata" in api.client.get(url, headers=ADMIN).text for url in urls)
     for url in (*urls, f"{OURS}/pods/acme-pod/why?level=3", "/ui/find?object=pvc-", "/ui/nodes/acme-node"):
         _request_no_leak(api, secrets_of(api), "GET", url)
@@ -206,14 +206,14 @@ def test_other_tenants_volume_name_stays_hidden_from_creation_to_deletion(api: A
         api.served.cluster.delete([(kind_named(kind), key)], grace=0)
         api.settle()
     for url in (
-        f"{BOOK}/log",
-        f"{BOOK}/diff?from=1",
-        f"{BOOK}/diff?from={past}",
+        f"{GANGER_V1}/log",
+        f"{GANGER_V1}/diff?from=1",
+        f"{GANGER_V1}/diff?from={past}",
         "/ui/find?object=attached",
         f"{OURS}/pods/p/why?level=3&at={past}",
     ):
         assert _request_no_leak(api, secrets_of(api), "GET", url).is_success
-    assert api.client.get(f"{BOOK}/log?subject=pv/zzdisk", headers=READER).status_code == 403
+    assert api.client.get(f"{GANGER_V1}/log?subject=pv/zzdisk", headers=READER).status_code == 403
 
 
 def test_why_hides_which_pod_of_another_tenant_uses_a_device(api: Api) -> None:
@@ -333,7 +333,7 @@ def test_tenant_log_stream_has_every_position_but_no_foreign_name(
 
     head = simulate(api)[-1]
     monkeypatch.setattr(Tail, "wait", end)
-    text = api.client.get(f"{BOOK}/log?limit=1000", headers=READER | {"Accept": accept}).text
+    text = api.client.get(f"{GANGER_V1}/log?limit=1000", headers=READER | {"Accept": accept}).text
     assert not secrets_of(api).search(text)
     assert re.findall(r'"position":(\d+)', text) == [str(each + 1) for each in range(head)]
 
@@ -360,7 +360,7 @@ def test_jobs_ahead_from_other_namespaces_are_shown_without_names(api: Api) -> N
         api.served.cluster.apply(objects)
         Worker(api.served.cluster).advance(api.clock, api.clock.now() + 20 * SECOND)
     path, secrets = "/namespaces/default/pods/mine", secrets_of(api)
-    whole, shown = (api.get(f"{BOOK}{path}/why", **user)["wouldHelp"][0] for user in (ADMIN, READER))
+    whole, shown = (api.get(f"{GANGER_V1}{path}/why", **user)["wouldHelp"][0] for user in (ADMIN, READER))
     assert (whole["subjects"], whole["rivals"]) == ([f"Pod/{THEIRS}/zzholder"], [f"Pod/{THEIRS}/zzahead"])
     assert (shown["kind"], shown["rivals"]) == ("waitForJobs", ["Pod/(hidden)/(hidden)"])
     page = Page(_request_no_leak(api, secrets, "GET", f"/ui{path}").text)
@@ -368,7 +368,7 @@ def test_jobs_ahead_from_other_namespaces_are_shown_without_names(api: Api) -> N
         assert text in page.text
     assert any("change=addNodes" in link for link in page.links)
     for end in ("/why", "/whatif?change=addNodes", "/whatif?change=waitForJobs"):
-        assert _request_no_leak(api, secrets, "GET", f"{BOOK}{path}{end}").is_success
+        assert _request_no_leak(api, secrets, "GET", f"{GANGER_V1}{path}{end}").is_success
     assert (
         shown["caveat"]
         in Page(_request_no_leak(api, secrets, "GET", f"/ui{path}/whatif?change=addNodes").text).text
@@ -394,11 +394,11 @@ def test_existing_and_unknown_foreign_names_get_identical_responses(api: Api) ->
         "/ui/namespaces/zzteam",
         "/ui/namespaces/default/pods/zzholder",
         f"{OURS}/pods/zzholder/why",
-        f"{BOOK}/namespaces/zzteam/pods/zzrusher/history",
-        f"{BOOK}/attempts?entity=pg/zzteam/zzrush",
-        f"{BOOK}/timeline?object=pg/zzteam/zzleaf",
-        f"{BOOK}/log?subject=pod/zzteam/zzholder",
-        f"{BOOK}/log?subject=ns/zzteam",
+        f"{GANGER_V1}/namespaces/zzteam/pods/zzrusher/history",
+        f"{GANGER_V1}/attempts?entity=pg/zzteam/zzrush",
+        f"{GANGER_V1}/timeline?object=pg/zzteam/zzleaf",
+        f"{GANGER_V1}/log?subject=pod/zzteam/zzholder",
+        f"{GANGER_V1}/log?subject=ns/zzteam",
         f"{CORE}/namespaces/zzteam",
     ):
         assert answer(url, READER, "zz") == answer(url, READER, "yy"), url
@@ -423,16 +423,16 @@ def test_guessing_a_hidden_name_in_query_parameters_reveals_nothing(api: Api, gu
         f"{route.format(namespace='default', kind='pods', name='a')}?{each['name']}="
         for route, operations in api.app.openapi()["paths"].items()
         for each in operations.get("get", {}).get("parameters", ())
-        if route.startswith(BOOK) and each["in"] == "query"
+        if route.startswith(GANGER_V1) and each["in"] == "query"
     )
     for url in (
         *parameters,
         f"{PODS}?labelSelector=a!=",
         f"{PODS}?watch=true&labelSelector=a!=",
         f"{PODS}/",
-        f"{BOOK}/log?subject=pod/default/",
-        f"{BOOK}/attempts?entity=pod/default/",
-        f"{BOOK}/timeline?object=pod/default/",
+        f"{GANGER_V1}/log?subject=pod/default/",
+        f"{GANGER_V1}/attempts?entity=pod/default/",
+        f"{GANGER_V1}/timeline?object=pod/default/",
         "/ui/namespaces/default/pods/a?x=",
         "/ui/namespaces/default/pods/a/whatif?change=",
         "/ui/find?object=",
@@ -459,7 +459,7 @@ def test_redacting_a_message_containing_a_ui_path_leaves_links_intact(api: Api, 
 
 
 def test_malformed_subject_error_is_the_same_for_tenant_and_admin(api: Api) -> None:
-    url = f"{BOOK}/log?subject=pod/"
+    url = f"{GANGER_V1}/log?subject=pod/"
     assert api.refused("GET", url, headers=READER) == api.refused("GET", url, headers=ADMIN)
 
 

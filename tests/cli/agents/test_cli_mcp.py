@@ -25,7 +25,7 @@ from support.objects.build import group, node, pod
 from support.paths import REPO
 from support.questions.asking import NAMED, REPORTS, named_case, report
 from support.questions.creating import job, spec_of
-from support.running.api_world import BOOK
+from support.running.api_world import GANGER_V1
 from support.running.observed import refused
 from support.stores.waiting import wait_for
 from support.suite.rounds import sample
@@ -103,7 +103,7 @@ def test_tools_commands_and_routes_give_the_same_findings(ganger, folder):
         for cluster, (file, name, namespace) in cases.items():
             asked = json.loads(ganger("why", name, "-n", namespace, "-f", str(file), "-o", "json").out)
             listed = json.loads(ganger("why", "-A", "-f", str(file), "-o", "json").out)
-            at, root = asked["at"]["time"], f"/clusters/{cluster}{BOOK}"
+            at, root = asked["at"]["time"], f"/clusters/{cluster}{GANGER_V1}"
             answers = [server.get(f"{root}/namespaces/{namespace}/{name}/why?at={at}")]
             causes = [[each["findings"][0] for each in server.get(f"{root}/why?at={at}")["items"]]]
             for source in (
@@ -322,16 +322,18 @@ def test_long_lists_come_in_pages_with_all_items(folder):
     assert re.fullmatch(r"Left out: \d+ characters of `message`. A larger max_kb gives more.", one["more"])
 
 
-def test_a_long_history_comes_in_pages_newest_first(book, folder):
+def test_a_long_history_comes_in_pages_newest_first(memory_cluster, folder):
     for number in range(100):
-        book.cluster.apply([node("m", labels={"step": str(number)})])
+        memory_cluster.cluster.apply([node("m", labels={"step": str(number)})])
     with in_process(store=folder / "ganger.db") as agent:
         pages = [agent.ask("history", name="node/m")]
         while found := re.search(r"ask again with before=(\d+)", pages[-1].get("more", "")):
             pages.append(agent.ask("history", name="node/m", before=int(found[1])))
     positions = [each["position"] for page in pages for each in page["items"]]
     assert len(pages) > 1
-    assert positions == list(range(book.cluster.position, book.cluster.position - 100, -1))
+    assert positions == list(
+        range(memory_cluster.cluster.position, memory_cluster.cluster.position - 100, -1)
+    )
 
 
 def test_truncation_drops_all_commands_of_a_remedy_or_none():
@@ -344,14 +346,14 @@ def test_truncation_drops_all_commands_of_a_remedy_or_none():
     }
 
 
-def test_mcp_server_sees_new_store_events_and_never_writes(book, folder):
+def test_mcp_server_sees_new_store_events_and_never_writes(memory_cluster, folder):
     def rows():
         with closing(sqlite3.connect(folder / "ganger.db")) as connection:
             return list(connection.iterdump())
 
     with over_stdio("mcp", "--store", folder / "ganger.db") as agent:
         assert "late" in agent.error("why", name="pod/late")
-        book.cluster.apply([pod("late")])
+        memory_cluster.cluster.apply([pod("late")])
         before = rows()
         assert agent.ask("why", name="pod/late")["summary"].startswith("Pod default/late is ")
         assert agent.ask("whatif", delete=["pod/late"])["changes"] == ["Pod/default/late deleted"]

@@ -37,14 +37,14 @@ NO_VICTIMS = "pod group preemption: No preemption victims found for incoming pre
 class DerivedEvents:
     """The Kubernetes Events of a log, for the whole cluster or for one Pod from its own events."""
 
-    def __init__(self, book: MemoryCluster) -> None:
-        self._book = book
+    def __init__(self, cluster: MemoryCluster) -> None:
+        self._cluster = cluster
         self._preemptors: dict[int, Preemptor] = {}
 
     def of_all(self) -> list[KubeEvent]:
         state, recorder = State(), EventAggregator()
         world = WholeClusterView(state, self._attempt)
-        for event in self._book.events:
+        for event in self._cluster.events:
             if isinstance(event.payload, ev.PodEvicted):
                 self._preemptors[event.position] = world.preemptor(event.payload, event.position)
             for occurrence in occurrences_of_event(event, world):
@@ -61,21 +61,21 @@ class DerivedEvents:
         return recorder.events
 
     def _about(self, key: str) -> Iterator[ev.Event]:
-        for event in self._book.events:
+        for event in self._cluster.events:
             subject = f"Pod/{key}"
             if isinstance(event.payload, ev.GroupAttempted) or subject in ev.subjects_of_event(event.payload):
                 yield event
 
     def _attempt(self, position: int) -> ev.GroupAttempted:
-        payload = self._book.events[position - 1].payload
+        payload = self._cluster.events[position - 1].payload
         assert isinstance(payload, ev.GroupAttempted)
         return payload
 
 
-def event_rows(book: MemoryCluster) -> list[tuple[str, str, str]]:
+def event_rows(cluster: MemoryCluster) -> list[tuple[str, str, str]]:
     """Pod, reason and note of each Event, by Pod."""
     found = [
-        (each.first.regarding.key.partition("/")[2], each.first) for each in DerivedEvents(book).of_all()
+        (each.first.regarding.key.partition("/")[2], each.first) for each in DerivedEvents(cluster).of_all()
     ]
     return sorted((name, first.what.reason, first.note) for name, first in found)
 
@@ -86,8 +86,8 @@ def finalized(manifest: Manifest) -> Manifest:
 
 
 def test_each_member_of_a_placed_gang_gets_a_scheduled_event() -> None:
-    book = MemoryCluster(node("n1"), group("g", 2), pod("g-0", group="g"), pod("g-1", group="g")).settle()
-    assert event_rows(book) == [
+    cluster = MemoryCluster(node("n1"), group("g", 2), pod("g-0", group="g"), pod("g-1", group="g")).settle()
+    assert event_rows(cluster) == [
         ("g-0", "Scheduled", "Successfully assigned default/g-0 to n1"),
         ("g-1", "Scheduled", "Successfully assigned default/g-1 to n1"),
     ]
@@ -95,8 +95,8 @@ def test_each_member_of_a_placed_gang_gets_a_scheduled_event() -> None:
 
 def test_each_member_of_a_refused_gang_gets_its_own_failure_message() -> None:
     members = (pod(f"g-{index}", cpu=cpu, group="g") for index, cpu in enumerate(["1", "9", "1"]))
-    book = MemoryCluster(node("n1", cpu="4"), group("g", 3), *members).decide()
-    assert event_rows(book) == [
+    cluster = MemoryCluster(node("n1", cpu="4"), group("g", 3), *members).decide()
+    assert event_rows(cluster) == [
         ("g-0", "FailedScheduling", f"pod group is unschedulable, {TOO_FEW}, {NO_VICTIMS}"),
         ("g-1", "FailedScheduling", NO_ROOM),
         ("g-2", "FailedScheduling", TOO_FEW),
@@ -104,15 +104,15 @@ def test_each_member_of_a_refused_gang_gets_its_own_failure_message() -> None:
 
 
 def test_terminating_member_gets_a_skip_schedule_deleting_pod_event() -> None:
-    book = MemoryCluster(group("g"), finalized(pod("g-0", group="g")), pod("g-1", group="g"))
-    book.delete("pod", "default/g-0")
-    book.apply([node("n1")])
-    book.decide()
-    assert event_rows(book) == [
+    cluster = MemoryCluster(group("g"), finalized(pod("g-0", group="g")), pod("g-1", group="g"))
+    cluster.delete("pod", "default/g-0")
+    cluster.apply([node("n1")])
+    cluster.decide()
+    assert event_rows(cluster) == [
         ("g-0", "FailedScheduling", "skip schedule deleting pod: default/g-0"),
         ("g-1", "Scheduled", "Successfully assigned default/g-1 to n1"),
     ]
-    assert book.state.pods["default/g-0"].condition is None
+    assert cluster.state.pods["default/g-0"].condition is None
 
 
 def test_a_gated_pod_has_no_event() -> None:
@@ -125,12 +125,12 @@ def test_a_gated_pod_has_no_event() -> None:
 
 
 def test_pod_and_group_priority_mismatch_gives_a_failed_scheduling_event() -> None:
-    book = MemoryCluster(
+    cluster = MemoryCluster(
         node("n1"), priority_class("high", 100), group("g", 1, priorityClassName="high"), pod("a", group="g")
     ).decide()
-    (event,) = DerivedEvents(book).of_all()
+    (event,) = DerivedEvents(cluster).of_all()
     assert event.first.what == FAILED
-    assert event.first.note == book.state.pods["default/a"].condition.message  # type: ignore[union-attr]
+    assert event.first.note == cluster.state.pods["default/a"].condition.message  # type: ignore[union-attr]
     assert event.first.note.endswith("the pod group's priority, got 0 and 100")
 
 
@@ -140,12 +140,12 @@ def _full(*preemptor: Manifest) -> MemoryCluster:
 
 
 def test_victim_of_a_podgroup_gets_a_preempted_event_naming_the_group() -> None:
-    book = _full(
+    cluster = _full(
         group("g", 1, priorityClassName="high"), pod("g-0", cpu="2", group="g", priorityClassName="high")
     )
-    book.decide()
-    uid = book.state.groups["default/g"].uid
-    failed, preempted = DerivedEvents(book).of_all()
+    cluster.decide()
+    uid = cluster.state.groups["default/g"].uid
+    failed, preempted = DerivedEvents(cluster).of_all()
     assert (failed.first.what, failed.first.note) == (FAILED, NO_ROOM)
     assert preempted.first.what == PREEMPTED
     assert preempted.first.note == f"Preempted by podgroup {uid} on node cluster"
@@ -153,9 +153,9 @@ def test_victim_of_a_podgroup_gets_a_preempted_event_naming_the_group() -> None:
 
 
 def test_victim_of_a_pod_gets_a_preempted_event_naming_pod_and_node() -> None:
-    book = _full(pod("a", cpu="2", priorityClassName="high")).decide()
-    uid = book.state.pods["default/a"].uid
-    failed, preempted = DerivedEvents(book).of_all()
+    cluster = _full(pod("a", cpu="2", priorityClassName="high")).decide()
+    uid = cluster.state.pods["default/a"].uid
+    failed, preempted = DerivedEvents(cluster).of_all()
     assert failed.first.note == (
         f"{NO_ROOM} preemption: found a potential placement for pod on node n1, preempting 1 victims"
     )
@@ -164,12 +164,12 @@ def test_victim_of_a_pod_gets_a_preempted_event_naming_pod_and_node() -> None:
 
 def test_repeated_failures_increment_the_event_count_while_pod_is_unchanged() -> None:
     """As recorded: the first attempt writes the condition, so the second one sees another Pod."""
-    book = MemoryCluster(node("n1", cpu="1"))
-    book.append(ev.SchedulerConfigured(retry="byClock"))
-    book.apply([group("g", 1), pod("a", cpu="2", group="g")])
+    cluster = MemoryCluster(node("n1", cpu="1"))
+    cluster.append(ev.SchedulerConfigured(retry="byClock"))
+    cluster.apply([group("g", 1), pod("a", cpu="2", group="g")])
     for _ in range(4):
-        book.decide().wait(60)
-    first, again = DerivedEvents(book).of_all()
+        cluster.decide().wait(60)
+    first, again = DerivedEvents(cluster).of_all()
     assert (first.count, again.count) == (1, 3)
     assert first.first.note == again.first.note
     assert first.first.regarding.revision < again.first.regarding.revision == first.first.position
@@ -177,24 +177,24 @@ def test_repeated_failures_increment_the_event_count_while_pod_is_unchanged() ->
         VIRTUAL_START_US + 60 * SECOND,
         VIRTUAL_START_US + 180 * SECOND,
     )
-    assert again.last == book.state.position
+    assert again.last == cluster.state.position
 
 
 def test_changed_failure_message_creates_a_new_event() -> None:
-    book = MemoryCluster(node("n1", cpu="1"), pod("a", cpu="2")).decide()
-    book.apply([node("n2", cpu="2"), pod("b", cpu="2", node="n2")])
-    book.wait(60).decide()
-    assert [each.first.note[:20] for each in DerivedEvents(book).of_all()] == [
+    cluster = MemoryCluster(node("n1", cpu="1"), pod("a", cpu="2")).decide()
+    cluster.apply([node("n2", cpu="2"), pod("b", cpu="2", node="n2")])
+    cluster.wait(60).decide()
+    assert [each.first.note[:20] for each in DerivedEvents(cluster).of_all()] == [
         "0/1 nodes are availa",
         "0/2 nodes are availa",
     ]
 
 
 def test_failed_binding_gives_a_failed_scheduling_event() -> None:
-    book = MemoryCluster(node("n1"), pod("a")).decide()
-    uid = book.state.pods["default/a"].uid
-    book.append(ev.BindingFailed(pod="default/a", uid=uid, node="n1", message="no route to the node"))
-    scheduled, failed = DerivedEvents(book).of_all()
+    cluster = MemoryCluster(node("n1"), pod("a")).decide()
+    uid = cluster.state.pods["default/a"].uid
+    cluster.append(ev.BindingFailed(pod="default/a", uid=uid, node="n1", message="no route to the node"))
+    scheduled, failed = DerivedEvents(cluster).of_all()
     assert scheduled.first.what == SCHEDULED
     assert (failed.first.what, failed.first.note) == (FAILED, "no route to the node")
 
@@ -238,19 +238,19 @@ def test_event_note_is_truncated_to_1024_bytes(note: str, expected: str) -> None
 
 
 @given(default_clusters(min_size=5))
-def test_events_derived_for_one_pod_match_those_from_the_whole_log(book: MemoryCluster) -> None:
-    telling = DerivedEvents(book)
+def test_events_derived_for_one_pod_match_those_from_the_whole_log(cluster: MemoryCluster) -> None:
+    telling = DerivedEvents(cluster)
     whole = telling.of_all()
-    keys = {each.payload.key for each in book.events if isinstance(each.payload, ev.PodAdded)}
+    keys = {each.payload.key for each in cluster.events if isinstance(each.payload, ev.PodAdded)}
     for key in sorted(keys):
         of_it = [each for each in whole if each.first.regarding.key == key]
         assert event_counts(telling.of_one(key)) == event_counts(of_it)
 
 
 @given(default_clusters(min_size=5))
-def test_every_unschedulable_pod_has_an_event_with_its_condition_message(book: MemoryCluster) -> None:
-    notes = {(each.first.regarding.uid, each.first.note) for each in DerivedEvents(book).of_all()}
-    for each in book.state.pods.values():
+def test_every_unschedulable_pod_has_an_event_with_its_condition_message(cluster: MemoryCluster) -> None:
+    notes = {(each.first.regarding.uid, each.first.note) for each in DerivedEvents(cluster).of_all()}
+    for each in cluster.state.pods.values():
         condition = each.condition
         if condition is not None and condition.reason in ("Unschedulable", "SchedulerError"):
             assert (each.uid, truncate_note(condition.message)) in notes

@@ -81,7 +81,7 @@ def test_inter_pod_affinity_score_truncates_like_float_arithmetic(most: int) -> 
     """29 of 100 are 28, since 100 × (29 / 100) comes out just below 29."""
     names = [f"n{liked:03}" for liked in range(most + 1)]
     bound = [(name, pod(name, labels={"app": name})) for name in names[1:]]
-    wake_conditions = [
+    preferences = [
         {
             "weight": liked,
             "podAffinityTerm": {"labelSelector": {"matchLabels": {"app": name}}, "topologyKey": HOST},
@@ -90,7 +90,7 @@ def test_inter_pod_affinity_score_truncates_like_float_arithmetic(most: int) -> 
         if liked
     ]
     wanted = pod(
-        "a", affinity={"podAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": wake_conditions}}
+        "a", affinity={"podAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferences}}
     )
     expected = [int(100 * (liked / most)) for liked in range(most + 1)]
     assert scores_of(list(map(node, names)), bound, wanted).points["InterPodAffinity"].tolist() == expected

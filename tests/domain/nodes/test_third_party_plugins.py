@@ -118,71 +118,85 @@ def zoned(zone: str) -> Manifest:
     return node("n", labels={ZONE: zone})
 
 
-def nodes_of(book: MemoryCluster) -> dict[str, str | None]:
-    return {pod.name: pod.node for pod in book.state.pods.values()}
+def nodes_of(memory_cluster: MemoryCluster) -> dict[str, str | None]:
+    return {pod.name: pod.node for pod in memory_cluster.state.pods.values()}
 
 
 def refusing_cluster() -> MemoryCluster:
     """A cluster of which the only node takes `app` and refuses `plain`."""
-    book = MemoryCluster(zoned("b"))
-    book.configure(enabled("ZoneForApps"))
-    book.apply([pod("app", labels={"app": "a"}), pod("plain")])
-    return book.settle()
+    memory_cluster = MemoryCluster(zoned("b"))
+    memory_cluster.configure(enabled("ZoneForApps"))
+    memory_cluster.apply([pod("app", labels={"app": "a"}), pod("plain")])
+    return memory_cluster.settle()
 
 
 @pytest.mark.parametrize("point", ["filter", "multiPoint"])
 def test_custom_filter_is_enabled_by_name_in_the_configuration(point: str) -> None:
-    book = MemoryCluster()
-    book.configure(enabled("ZoneForApps", point=point))
-    assert book.state.config.profiles == (Profile(added_filters=("ZoneForApps",)),)
+    memory_cluster = MemoryCluster()
+    memory_cluster.configure(enabled("ZoneForApps", point=point))
+    assert memory_cluster.state.config.profiles == (Profile(added_filters=("ZoneForApps",)),)
 
 
 def test_custom_filter_rejects_a_pod_with_its_reason_in_the_condition() -> None:
-    book = refusing_cluster()
-    assert nodes_of(book) == {"app": "n", "plain": None}
-    condition = book.state.pods["default/plain"].condition
+    memory_cluster = refusing_cluster()
+    assert nodes_of(memory_cluster) == {"app": "n", "plain": None}
+    condition = memory_cluster.state.pods["default/plain"].condition
     assert condition is not None
     assert condition.message.startswith("0/1 nodes are available: 1 node(s) were for apps.")
 
 
 def test_node_change_retries_a_pod_that_a_custom_filter_rejected() -> None:
-    book = refusing_cluster()
-    book.apply([zoned("a")])
-    assert nodes_of(book.settle())["plain"] == "n"
+    memory_cluster = refusing_cluster()
+    memory_cluster.apply([zoned("a")])
+    assert nodes_of(memory_cluster.settle())["plain"] == "n"
 
 
 def test_disabling_a_custom_filter_lets_the_rejected_pod_bind() -> None:
-    book = refusing_cluster()
-    book.configure(configuration())
-    assert nodes_of(book.settle())["plain"] == "n"
+    memory_cluster = refusing_cluster()
+    memory_cluster.configure(configuration())
+    assert nodes_of(memory_cluster.settle())["plain"] == "n"
 
 
 def test_state_with_a_custom_filter_round_trips_and_replays() -> None:
-    book = refusing_cluster()
-    assert encode_state(decode_state(encode_state(book.state))) == encode_state(book.state)
-    assert_deterministic(Lines(lines_of(book)))
+    memory_cluster = refusing_cluster()
+    assert encode_state(decode_state(encode_state(memory_cluster.state))) == encode_state(
+        memory_cluster.state
+    )
+    assert_deterministic(Lines(lines_of(memory_cluster)))
 
 
 @given(default_clusters(), st.lists(actions(), max_size=12))
 def test_no_schedulable_entity_misses_its_retry_with_custom_plugins(
-    book: MemoryCluster, does: list[Action]
+    memory_cluster: MemoryCluster, does: list[Action]
 ) -> None:
-    book.configure(enabled("ZoneForApps", "PreferZone", point="multiPoint"))
+    memory_cluster.configure(enabled("ZoneForApps", "PreferZone", point="multiPoint"))
     for action in does:
-        perform(action, book)
-        book.settle()
-        assert missed_retries(book.state, book.now) == []
-    assert replay(Lines(lines_of(book))).divergence is None
+        perform(action, memory_cluster)
+        memory_cluster.settle()
+        assert missed_retries(memory_cluster.state, memory_cluster.now) == []
+    assert replay(Lines(lines_of(memory_cluster))).divergence is None
 
 
 @pytest.mark.parametrize("weight", [None, 5])
 def test_custom_score_plugin_steers_pods_to_its_preferred_nodes(weight: int | None) -> None:
-    book = MemoryCluster(node("n1", labels={ZONE: "a"}), node("n2", cpu="4", labels={ZONE: "b"}))
-    book.configure(scored("PreferZone", weight))
-    assert book.state.config.profiles == (Profile(added_scores=(AddedScore("PreferZone", weight or 1),)),)
-    assert read_configuration(dump_configuration(book.state.config)).config == book.state.config
-    book.apply([pod(f"{kind}-{n}", labels={kind: "x"}) for kind in ("app", "other") for n in (0, 1)])
-    assert nodes_of(book.settle()) == {"app-0": "n1", "app-1": "n1", "other-0": "n2", "other-1": "n2"}
+    memory_cluster = MemoryCluster(node("n1", labels={ZONE: "a"}), node("n2", cpu="4", labels={ZONE: "b"}))
+    memory_cluster.configure(scored("PreferZone", weight))
+    assert memory_cluster.state.config.profiles == (
+        Profile(added_scores=(AddedScore("PreferZone", weight or 1),)),
+    )
+    assert (
+        read_configuration(dump_configuration(memory_cluster.state.config)).config
+        == memory_cluster.state.config
+    )
+    memory_cluster.apply(
+        [pod(f"{kind}-{n}", labels={kind: "x"}) for kind in ("app", "other") for n in (0, 1)]
+    )
+    assert nodes_of(memory_cluster.settle()) == {
+        "app-0": "n1",
+        "app-1": "n1",
+        "other-0": "n2",
+        "other-1": "n2",
+    }
 
 
 @given(clusters(), st.integers(1, 9), st.integers(1, 30))
@@ -197,18 +211,18 @@ def test_batch_placement_with_a_custom_score_equals_one_by_one_placement(
 
 
 def test_score_above_100_raises_a_plugin_error() -> None:
-    book = MemoryCluster(zoned("a"), pod("p"))
-    book.configure(scored("Excited"))
+    memory_cluster = MemoryCluster(zoned("a"), pod("p"))
+    memory_cluster.configure(scored("Excited"))
     with pytest.raises(PluginError, match="plugin Excited failed: ValueError: 101 is not a whole number"):
-        book.cycle()
+        memory_cluster.cycle()
 
 
 def test_exception_in_a_plugin_raises_a_plugin_error_that_names_it() -> None:
-    book = MemoryCluster(zoned("a"))
-    book.configure(enabled("Broken"))
-    book.apply([pod("p")])
+    memory_cluster = MemoryCluster(zoned("a"))
+    memory_cluster.configure(enabled("Broken"))
+    memory_cluster.apply([pod("p")])
     with pytest.raises(PluginError, match=r"^plugin Broken failed: KeyError: 'missing'$"):
-        book.cycle()
+        memory_cluster.cycle()
 
 
 def test_reading_pod_labels_without_reads_labels_raises_a_plugin_error() -> None:

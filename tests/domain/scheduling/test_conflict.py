@@ -200,20 +200,20 @@ EXTRA = [
 
 @given(default_clusters(min_size=10), st.lists(actions(), min_size=1, max_size=3))
 def test_decision_committed_after_concurrent_events_breaks_no_invariant(
-    book: MemoryCluster, meanwhile: list[Action]
+    cluster: MemoryCluster, meanwhile: list[Action]
 ) -> None:
     """The gang is whole, no node is overcommitted, and no entity misses its retry."""
-    book.apply(EXTRA)
-    decision = decide(book.state, book.now)
+    cluster.apply(EXTRA)
+    decision = decide(cluster.state, cluster.now)
     assert decision is not None
-    before = copy_state(book.state)
+    before = copy_state(cluster.state)
     for action in meanwhile:
-        perform(action, book)
-    if not all(is_still_valid(decision, event, before) for event in book.events[before.position :]):
-        decision = decide(book.state, book.now)
+        perform(action, cluster)
+    if not all(is_still_valid(decision, event, before) for event in cluster.events[before.position :]):
+        decision = decide(cluster.state, cluster.now)
         if decision is None:
             return
-    book.append(*decision.payloads)
-    assert_sound(book.state, decision)
-    assert missed_retries(book.state, book.now) == []
-    assert encode_state(fold(State(), book.events)) == encode_state(book.state)
+    cluster.append(*decision.payloads)
+    assert_sound(cluster.state, decision)
+    assert missed_retries(cluster.state, cluster.now) == []
+    assert encode_state(fold(State(), cluster.events)) == encode_state(cluster.state)

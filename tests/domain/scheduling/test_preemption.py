@@ -82,33 +82,33 @@ def cluster_of(*manifests: Manifest) -> MemoryCluster:
     return MemoryCluster(*CLASSES, *manifests)
 
 
-def evicted(book: MemoryCluster) -> list[str]:
+def evicted(cluster: MemoryCluster) -> list[str]:
     """The names of all Pods that were evicted, in order."""
-    return [e.payload.pod[8:] for e in book.events if isinstance(e.payload, ev.PodEvicted)]
+    return [e.payload.pod[8:] for e in cluster.events if isinstance(e.payload, ev.PodEvicted)]
 
 
-def attempts(book: MemoryCluster) -> list[ev.GroupAttempted]:
-    return [event.payload for event in book.events if isinstance(event.payload, ev.GroupAttempted)]
+def attempts(cluster: MemoryCluster) -> list[ev.GroupAttempted]:
+    return [event.payload for event in cluster.events if isinstance(event.payload, ev.GroupAttempted)]
 
 
-def message(book: MemoryCluster, kind: str, name: str) -> str:
+def message(cluster: MemoryCluster, kind: str, name: str) -> str:
     """The message of the condition of an object that waits."""
-    objects = book.state.groups if kind == "PodGroup" else book.state.pods
+    objects = cluster.state.groups if kind == "PodGroup" else cluster.state.pods
     condition = objects[f"default/{name}"].condition
     assert condition is not None
     assert (condition.status, condition.reason) == ("False", "Unschedulable")
     return condition.message
 
 
-def nominations(book: MemoryCluster) -> dict[str, str]:
-    return {key[8:]: str(book.state.pods[key].nominated) for key in sorted(book.state.nominated)}
+def nominations(cluster: MemoryCluster) -> dict[str, str]:
+    return {key[8:]: str(cluster.state.pods[key].nominated) for key in sorted(cluster.state.nominated)}
 
 
 # A group
 
 
 def test_gang_attempt_nominations_and_evictions_form_one_decision() -> None:
-    book = cluster_of(
+    cluster = cluster_of(
         node("n1", cpu="2"),
         node("n2", cpu="2"),
         running("old", "n1", cpu="1", started=1),
@@ -116,7 +116,7 @@ def test_gang_attempt_nominations_and_evictions_form_one_decision() -> None:
         running("mate", "n2", cpu="500m", priorityClassName="high"),
         *gang("g", 2),
     )
-    decision = book.cycle()
+    decision = cluster.cycle()
     assert decision is not None
     assert [type(payload).__name__ for payload in decision.payloads] == [
         "GroupAttempted",
@@ -126,38 +126,38 @@ def test_gang_attempt_nominations_and_evictions_form_one_decision() -> None:
     ]
     assert decision.attempt.outcome == "waitingOnPreemption"
     assert decision.attempt.victims == ("default/new",)
-    assert nominations(book) == {"g-0": "n1", "g-1": "n2"}
+    assert nominations(cluster) == {"g-0": "n1", "g-1": "n2"}
     assert (
-        message(book, "PodGroup", "g")
+        message(cluster, "PodGroup", "g")
         == f"minCount (2) cannot be satisfied: 1 scheduled, 0 remaining{FOUND} 1 victims"
     )
 
 
 def test_preempting_gang_members_get_fitted_failed_or_untried_message() -> None:
-    book = cluster_of(
+    cluster = cluster_of(
         node("n1", cpu="2"), finalizing(running("low", "n1", cpu="1")), *gang("g", 3, cpu="600m")
     )
-    book.cycle()
-    assert message(book, "PodGroup", "g") == (
+    cluster.cycle()
+    assert message(cluster, "PodGroup", "g") == (
         f"minCount (3) cannot be satisfied: 1 scheduled, 1 remaining{FOUND} 1 victims"
     )
-    assert message(book, "Pod", "g-0") == message(book, "PodGroup", "g")
-    assert message(book, "Pod", "g-1") == "0/1 nodes are available: 1 Insufficient cpu."
-    assert message(book, "Pod", "g-2") == "minCount (3) cannot be satisfied: 1 scheduled, 1 remaining"
-    assert nominations(book) == {"g-0": "n1", "g-1": "n1", "g-2": "n1"}
+    assert message(cluster, "Pod", "g-0") == message(cluster, "PodGroup", "g")
+    assert message(cluster, "Pod", "g-1") == "0/1 nodes are available: 1 Insufficient cpu."
+    assert message(cluster, "Pod", "g-2") == "minCount (3) cannot be satisfied: 1 scheduled, 1 remaining"
+    assert nominations(cluster) == {"g-0": "n1", "g-1": "n1", "g-2": "n1"}
 
 
 def test_gang_evicts_no_further_pods_while_its_victims_terminate() -> None:
-    book = cluster_of(node("n1", cpu="1"), finalizing(running("a", "n1", cpu="1")), *gang("g", 1)).settle()
-    assert message(book, "PodGroup", "g") == (
+    cluster = cluster_of(node("n1", cpu="1"), finalizing(running("a", "n1", cpu="1")), *gang("g", 1)).settle()
+    assert message(cluster, "PodGroup", "g") == (
         "minCount (1) cannot be satisfied: 0 scheduled, 0 remaining, "
         "pod group preemption: ongoing preemption on nominated nodes"
     )
-    book.apply([node("n3", cpu="500m")])
-    book.settle()
-    assert evicted(book) == ["a"]
-    assert nominations(book) == {"g-0": "n1"}
-    assert {attempt.outcome for attempt in attempts(book)} == {"waitingOnPreemption"}
+    cluster.apply([node("n3", cpu="500m")])
+    cluster.settle()
+    assert evicted(cluster) == ["a"]
+    assert nominations(cluster) == {"g-0": "n1"}
+    assert {attempt.outcome for attempt in attempts(cluster)} == {"waitingOnPreemption"}
 
 
 @pytest.mark.parametrize(
@@ -174,26 +174,26 @@ def test_gang_evicts_no_further_pods_while_its_victims_terminate() -> None:
 def test_gang_evicts_nothing_if_policy_is_never_or_it_still_cannot_fit(policy: str, answer: str) -> None:
     calm = {**_class("calm", 100), "preemptionPolicy": policy}
     top = _class("top", 200)
-    book = cluster_of(calm, top, node("n1", cpu="2"))
-    book.apply([running("low", "n1", cpu="1"), running("rock", "n1", cpu="1", priorityClassName="top")])
-    book.apply(gang("g", 2, priorityClassName="calm"))
-    book.settle()
-    assert evicted(book) == []
-    assert nominations(book) == {}
+    cluster = cluster_of(calm, top, node("n1", cpu="2"))
+    cluster.apply([running("low", "n1", cpu="1"), running("rock", "n1", cpu="1", priorityClassName="top")])
+    cluster.apply(gang("g", 2, priorityClassName="calm"))
+    cluster.settle()
+    assert evicted(cluster) == []
+    assert nominations(cluster) == {}
     refusal = "minCount (2) cannot be satisfied: 0 scheduled, 1 remaining"
-    assert message(book, "PodGroup", "g") == f"{refusal}, pod group preemption: {answer}"
+    assert message(cluster, "PodGroup", "g") == f"{refusal}, pod group preemption: {answer}"
 
 
 def test_members_beyond_the_minimum_preempt_in_a_cycle_of_their_own() -> None:
-    book = cluster_of(node("n1", cpu="2"), running("low", "n1", cpu="1"), *gang("g", 2, least=1))
-    book.cycle()
-    assert evicted(book) == []
-    book.cycle()
-    assert evicted(book) == ["low"]
-    assert message(book, "Pod", "g-1") == "0/1 nodes are available: 1 Insufficient cpu."
-    book.settle()
-    assert book.state.pods["default/g-1"].node == "n1"
-    condition = book.state.groups["default/g"].condition
+    cluster = cluster_of(node("n1", cpu="2"), running("low", "n1", cpu="1"), *gang("g", 2, least=1))
+    cluster.cycle()
+    assert evicted(cluster) == []
+    cluster.cycle()
+    assert evicted(cluster) == ["low"]
+    assert message(cluster, "Pod", "g-1") == "0/1 nodes are available: 1 Insufficient cpu."
+    cluster.settle()
+    assert cluster.state.pods["default/g-1"].node == "n1"
+    condition = cluster.state.groups["default/g"].condition
     assert condition is not None
     assert condition.status == "True"
 
@@ -225,12 +225,12 @@ def test_preemption_also_evicts_for_fitting_pods_of_failing_child_group(
 ) -> None:
     old = [running("a", "n1", cpu="1"), running("b", "n1", cpu="1")]
     sibling = group_with_pods("n", 1, [1], parent="t", pods=HIGH, **HIGH)
-    book = cluster_of(node("n1", cpu="2"), *old, composite("t", None, **HIGH), *children, *sibling)
-    book.cycle()
-    assert evicted(book) == ["a", "b"]
-    assert nominations(book) == dict.fromkeys(nominated, "n1")
-    book.settle()
-    assert [pod.key for pod in book.state.pods.values() if pod.node] == ["default/n-0"]
+    cluster = cluster_of(node("n1", cpu="2"), *old, composite("t", None, **HIGH), *children, *sibling)
+    cluster.cycle()
+    assert evicted(cluster) == ["a", "b"]
+    assert nominations(cluster) == dict.fromkeys(nominated, "n1")
+    cluster.settle()
+    assert [pod.key for pod in cluster.state.pods.values() if pod.node] == ["default/n-0"]
 
 
 # Units, their order, budgets
@@ -311,11 +311,11 @@ def test_preemption_also_evicts_for_fitting_pods_of_failing_child_group(
 def test_victims_are_chosen_by_pdb_priority_group_and_start_time(
     others: list[Manifest], victims: list[str], preemptor: str
 ) -> None:
-    book = cluster_of(node("n1", cpu="2"), node("n2", cpu="1", taints=[TAINT]), *others)
+    cluster = cluster_of(node("n1", cpu="2"), node("n2", cpu="1", taints=[TAINT]), *others)
     single = [pod("boss", cpu="1", priorityClassName="high")]
-    book.apply(gang("g", 1) if preemptor == "group" else single)
-    book.cycle()
-    assert evicted(book) == victims
+    cluster.apply(gang("g", 1) if preemptor == "group" else single)
+    cluster.cycle()
+    assert evicted(cluster) == victims
 
 
 # A single Pod
@@ -383,18 +383,18 @@ def preemptor_pod(**spec: Any) -> Manifest:
 def test_single_pod_picks_preemption_node_by_pdb_priority_and_start_time(
     others: list[Manifest], taken: str
 ) -> None:
-    book = cluster_of(node("n1", cpu="2"), node("n2", cpu="2"), *others, preemptor_pod())
-    book.cycle()
-    victims = len(evicted(book))
-    assert nominations(book) == {"boss": taken}
-    assert message(book, "Pod", "boss") == (
+    cluster = cluster_of(node("n1", cpu="2"), node("n2", cpu="2"), *others, preemptor_pod())
+    cluster.cycle()
+    victims = len(evicted(cluster))
+    assert nominations(cluster) == {"boss": taken}
+    assert message(cluster, "Pod", "boss") == (
         "0/2 nodes are available: 2 Insufficient cpu. preemption: found a potential placement for pod on "
         f"node {taken}, preempting {victims} victims"
     )
 
 
 def test_failed_preemption_message_of_single_pod_counts_nodes_by_reason() -> None:
-    book = cluster_of(
+    cluster = cluster_of(
         node("n1", cpu="2"),
         node("n2", cpu="2", taints=[TAINT]),
         node("n3", cpu="2"),
@@ -403,9 +403,9 @@ def test_failed_preemption_message_of_single_pod_counts_nodes_by_reason() -> Non
         running("c", "n3", cpu="1"),
         preemptor_pod(),
     )
-    book.settle()
-    assert evicted(book) == []
-    assert message(book, "Pod", "boss") == (
+    cluster.settle()
+    assert evicted(cluster) == []
+    assert message(cluster, "Pod", "boss") == (
         "0/3 nodes are available: 1 node(s) had untolerated taint(s), 2 Insufficient cpu. preemption: "
         "0/3 nodes are available: 1 Insufficient cpu, 1 No preemption victims found for incoming pod, "
         "1 Preemption is not helpful for scheduling."
@@ -413,17 +413,19 @@ def test_failed_preemption_message_of_single_pod_counts_nodes_by_reason() -> Non
 
 
 def test_a_single_pod_waits_for_the_end_of_its_victim() -> None:
-    book = cluster_of(node("n1", cpu="2"), finalizing(running("a", "n1", cpu="2")), preemptor_pod()).settle()
-    assert message(book, "Pod", "boss").endswith(
+    cluster = cluster_of(
+        node("n1", cpu="2"), finalizing(running("a", "n1", cpu="2")), preemptor_pod()
+    ).settle()
+    assert message(cluster, "Pod", "boss").endswith(
         "found a potential placement for pod on node n1, preempting 1 victims"
     )
-    book.apply([node("n1", cpu="2", labels={"new": "label"})])
-    book.settle()
-    assert message(book, "Pod", "boss").endswith(
+    cluster.apply([node("n1", cpu="2", labels={"new": "label"})])
+    cluster.settle()
+    assert message(cluster, "Pod", "boss").endswith(
         "preemption: not eligible due to a terminating pod on the nominated node."
     )
-    assert evicted(book) == ["a"]
-    assert nominations(book) == {"boss": "n1"}
+    assert evicted(cluster) == ["a"]
+    assert nominations(cluster) == {"boss": "n1"}
 
 
 # Among rules about other Pods
@@ -525,25 +527,25 @@ def terminating(manifest: Manifest) -> Manifest:
 def test_gang_evicts_pods_that_conflict_by_anti_affinity_or_spread(
     others: list[Manifest], wants: Manifest, victims: list[str]
 ) -> None:
-    book = cluster_of(in_zone("n1", "a"), in_zone("n2", "a"), in_zone("n3", "b"), *others)
+    cluster = cluster_of(in_zone("n1", "a"), in_zone("n2", "a"), in_zone("n3", "b"), *others)
     member = pod("g-0", group="g", priorityClassName="high", nodeSelector={HOST: "n1"}, **wants)
-    book.apply([group("g", 1, priorityClassName="high"), labelled(member, "g")])
-    book.cycle()
-    assert evicted(book) == victims
+    cluster.apply([group("g", 1, priorityClassName="high"), labelled(member, "g")])
+    cluster.cycle()
+    assert evicted(cluster) == victims
 
 
 def test_victim_reprieve_checks_member_affinity_in_placement_order() -> None:
     """The first member matches only itself, so a matching Pod in another zone is evicted too."""
     full, like = running("full", "n1", cpu="2"), running("like", "n3", cpu="2", app="g")
-    book = cluster_of(in_zone("n1", "a"), in_zone("n3", "b"), full, like)
+    cluster = cluster_of(in_zone("n1", "a"), in_zone("n3", "b"), full, like)
     rules: Manifest = {"priorityClassName": "high", "affinity": near("g", ZONE)}
     members = [labelled(pod(f"g-{number}", cpu="1", group="g", **rules), "g") for number in range(2)]
-    book.apply([group("g", 2, priorityClassName="high"), *members])
-    book.cycle()
-    assert sorted(evicted(book)) == ["full", "like"]
-    assert nominations(book) == {"g-0": "n1", "g-1": "n1"}
-    book.settle()
-    assert {book.state.pods[f"default/g-{number}"].node for number in range(2)} == {"n1"}
+    cluster.apply([group("g", 2, priorityClassName="high"), *members])
+    cluster.cycle()
+    assert sorted(evicted(cluster)) == ["full", "like"]
+    assert nominations(cluster) == {"g-0": "n1", "g-1": "n1"}
+    cluster.settle()
+    assert {cluster.state.pods[f"default/g-{number}"].node for number in range(2)} == {"n1"}
 
 
 @pytest.mark.parametrize(
@@ -581,34 +583,34 @@ def test_victim_reprieve_checks_member_affinity_in_placement_order() -> None:
 def test_single_pod_preempts_on_node_where_anti_affinity_can_be_met(
     others: list[Manifest], taken: str, victims: list[str]
 ) -> None:
-    book = cluster_of(node("n1", cpu="2"), node("n2", cpu="2"), *others)
-    book.apply([pod("boss", priorityClassName="high", affinity=apart("web"))])
-    book.cycle()
-    assert evicted(book) == victims
-    assert nominations(book) == {"boss": taken}
+    cluster = cluster_of(node("n1", cpu="2"), node("n2", cpu="2"), *others)
+    cluster.apply([pod("boss", priorityClassName="high", affinity=apart("web"))])
+    cluster.cycle()
+    assert evicted(cluster) == victims
+    assert nominations(cluster) == {"boss": taken}
 
 
 def test_single_pod_does_not_preempt_across_nodes_for_zone_anti_affinity() -> None:
     one, other = running("a", "n1", app="web"), running("b", "n2", app="web")
-    book = cluster_of(in_zone("n1", "a"), in_zone("n2", "a"), one, other)
-    book.apply([pod("boss", priorityClassName="high", affinity=apart("web", ZONE))])
-    book.settle()
-    assert evicted(book) == []
+    cluster = cluster_of(in_zone("n1", "a"), in_zone("n2", "a"), one, other)
+    cluster.apply([pod("boss", priorityClassName="high", affinity=apart("web", ZONE))])
+    cluster.settle()
+    assert evicted(cluster) == []
     refused = "0/2 nodes are available: 2 node(s) didn't match pod anti-affinity rules."
-    assert message(book, "Pod", "boss") == f"{refused} preemption: {refused}"
+    assert message(cluster, "Pod", "boss") == f"{refused} preemption: {refused}"
 
 
 def test_blocking_group_is_evicted_whole_once_a_member_is_on_target_node() -> None:
     fence = running("w-0", "n2", group="w", affinity=apart("boss", ZONE))
     whole = group("w", 1, disruptionMode={"all": {}})
-    book = cluster_of(in_zone("n1", "a"), in_zone("n2", "a"), whole, fence)
-    book.apply([labelled(preemptor_pod(nodeSelector={HOST: "n1"}), "boss")])
-    book.settle()
-    assert evicted(book) == []
-    book.apply([running("w-1", "n1", group="w")])
-    book.settle()
-    assert evicted(book) == ["w-0", "w-1"]
-    assert book.state.pods["default/boss"].node == "n1"
+    cluster = cluster_of(in_zone("n1", "a"), in_zone("n2", "a"), whole, fence)
+    cluster.apply([labelled(preemptor_pod(nodeSelector={HOST: "n1"}), "boss")])
+    cluster.settle()
+    assert evicted(cluster) == []
+    cluster.apply([running("w-1", "n1", group="w")])
+    cluster.settle()
+    assert evicted(cluster) == ["w-0", "w-1"]
+    assert cluster.state.pods["default/boss"].node == "n1"
 
 
 # Nominated nodes
@@ -624,32 +626,32 @@ def test_blocking_group_is_evicted_whole_once_a_member_is_on_target_node() -> No
 )
 def test_only_higher_priority_pod_may_use_capacity_of_nominated_pod(late: str, on: str | None) -> None:
     top = _class("top", 200)
-    book = cluster_of(
+    cluster = cluster_of(
         top, node("n1", cpu="3"), finalizing(running("a", "n1", cpu="2")), preemptor_pod()
     ).settle()
-    assert nominations(book) == {"boss": "n1"}
-    book.apply([pod("late", cpu="1", priorityClassName=late)])
-    book.settle()
-    assert book.state.pods["default/late"].node == on
+    assert nominations(cluster) == {"boss": "n1"}
+    cluster.apply([pod("late", cpu="1", priorityClassName=late)])
+    cluster.settle()
+    assert cluster.state.pods["default/late"].node == on
 
 
 def test_preempting_pod_clears_nominations_of_lower_priority_pods() -> None:
-    book = cluster_of(
+    cluster = cluster_of(
         _class("top", 200), node("n1", cpu="2"), finalizing(running("a", "n1", cpu="2")), preemptor_pod()
     ).settle()
-    book.apply([pod("late", cpu="2", priorityClassName="top")])
-    book.cycle()
-    assert nominations(book) == {"late": "n1"}
-    assert evicted(book) == ["a"]
+    cluster.apply([pod("late", cpu="2", priorityClassName="top")])
+    cluster.cycle()
+    assert nominations(cluster) == {"late": "n1"}
+    assert evicted(cluster) == ["a"]
 
 
 def test_a_refused_attempt_clears_nominations() -> None:
-    book = cluster_of(node("n1", cpu="1"), finalizing(running("a", "n1", cpu="1")), *gang("g", 1)).settle()
-    assert nominations(book) == {"g-0": "n1"}
-    book.delete("Node", "n1")
-    book.settle()
-    assert nominations(book) == {}
-    assert attempts(book)[-1].outcome == "unschedulable"
+    cluster = cluster_of(node("n1", cpu="1"), finalizing(running("a", "n1", cpu="1")), *gang("g", 1)).settle()
+    assert nominations(cluster) == {"g-0": "n1"}
+    cluster.delete("Node", "n1")
+    cluster.settle()
+    assert nominations(cluster) == {}
+    assert attempts(cluster)[-1].outcome == "unschedulable"
 
 
 @pytest.mark.parametrize(
@@ -661,21 +663,21 @@ def test_a_refused_attempt_clears_nominations() -> None:
     ],
 )
 def test_nominated_pod_counts_for_anti_affinity_but_not_for_affinity(late: Manifest, on: str | None) -> None:
-    book = cluster_of(
+    cluster = cluster_of(
         node("n1", cpu="3"), finalizing(running("a", "n1", cpu="2")), labelled(preemptor_pod(), "boss")
     ).settle()
-    assert nominations(book) == {"boss": "n1"}
-    book.apply([pod("late", **late)])
-    book.settle()
-    assert book.state.pods["default/late"].node == on
+    assert nominations(cluster) == {"boss": "n1"}
+    cluster.apply([pod("late", **late)])
+    cluster.settle()
+    assert cluster.state.pods["default/late"].node == on
 
 
 def test_anti_affinity_of_nominated_pod_blocks_new_pod() -> None:
     keeps = preemptor_pod(affinity=apart("late"))
-    book = cluster_of(node("n1", cpu="3"), finalizing(running("a", "n1", cpu="2")), keeps).settle()
-    book.apply([labelled(pod("late"), "late")])
-    book.settle()
-    assert message(book, "Pod", "late").startswith(
+    cluster = cluster_of(node("n1", cpu="3"), finalizing(running("a", "n1", cpu="2")), keeps).settle()
+    cluster.apply([labelled(pod("late"), "late")])
+    cluster.settle()
+    assert message(cluster, "Pod", "late").startswith(
         "0/1 nodes are available: 1 node(s) didn't satisfy existing pods anti-affinity rules."
     )
 
@@ -684,7 +686,7 @@ def test_anti_affinity_of_nominated_pod_blocks_new_pod() -> None:
 
 
 def test_disruption_target_is_set_on_victims_and_groups_evicted_whole() -> None:
-    book = cluster_of(
+    cluster = cluster_of(
         node("n1", cpu="2"),
         group("w", 1, disruptionMode={"all": {}}),
         group("s", 1),
@@ -692,8 +694,8 @@ def test_disruption_target_is_set_on_victims_and_groups_evicted_whole() -> None:
         finalizing(running("s-0", "n1", cpu="1", group="s")),
         *gang("g", 2),
     )
-    book.cycle()
-    state = book.state
+    cluster.cycle()
+    state = cluster.state
     condition = {
         "type": "DisruptionTarget",
         "status": "True",
@@ -704,7 +706,7 @@ def test_disruption_target_is_set_on_victims_and_groups_evicted_whole() -> None:
 
     def conditions(kind: str, key: str) -> list[Manifest]:
         record = state.pods[key] if kind == "Pod" else state.groups[key]
-        shown = as_api_object(record, book.manifest_at(record.manifest)).get("status", {})
+        shown = as_api_object(record, cluster.manifest_at(record.manifest)).get("status", {})
         return [each for each in shown.get("conditions", ()) if each["type"] == "DisruptionTarget"]
 
     assert conditions("Pod", "default/w-0") == [condition | {"observedGeneration": 1}]
@@ -716,51 +718,61 @@ def test_disruption_target_is_set_on_victims_and_groups_evicted_whole() -> None:
 
 def test_an_eviction_uses_the_grace_period_of_the_pod() -> None:
     slow = running("a", "n1", cpu="2", terminationGracePeriodSeconds=40)
-    book = cluster_of(node("n1", cpu="2"), slow, preemptor_pod())
-    book.cycle()
-    deletion = book.state.pods["default/a"].deletion
-    assert deletion == ev.Deletion(at=book.now, grace=40)
-    assert book.kubelet.next_due(book.state) == book.now + 40_000_000
-    book.settle()
-    assert book.state.pods["default/boss"].node == "n1"
+    cluster = cluster_of(node("n1", cpu="2"), slow, preemptor_pod())
+    cluster.cycle()
+    deletion = cluster.state.pods["default/a"].deletion
+    assert deletion == ev.Deletion(at=cluster.now, grace=40)
+    assert cluster.kubelet.next_due(cluster.state) == cluster.now + 40_000_000
+    cluster.settle()
+    assert cluster.state.pods["default/boss"].node == "n1"
 
 
 @pytest.mark.parametrize("subject", ["PodGroup/default/g", "Pod/default/g-0"])
 def test_why_names_terminating_victim_that_preemptor_waits_for(subject: str) -> None:
-    book = cluster_of(node("n1", cpu="1"), finalizing(running("a", "n1", cpu="1")), *gang("g", 1)).settle()
-    told = book.why(subject)
+    cluster = cluster_of(node("n1", cpu="1"), finalizing(running("a", "n1", cpu="1")), *gang("g", 1)).settle()
+    told = cluster.why(subject)
     assert told.verdict is VerdictKind.WAITING_ON_PREEMPTION
     assert told.note.startswith("it waits for Pod default/a to end, evicted at 2026-01-01T00:00:00Z; ")
     assert told.preemption is not None
     assert told.preemption.victims == ("default/a",)
-    assert book.state.queue.entities["PodGroup/default/g"].verdict is LastOutcome.WAITING
+    assert cluster.state.queue.entities["PodGroup/default/g"].verdict is LastOutcome.WAITING
 
 
 # What a decision with victims relies on
 
 
 def _with_victim() -> tuple[MemoryCluster, Decision]:
-    book = cluster_of(node("n1", cpu="2"), running("a", "n1", cpu="2"), running("b", "n1"), preemptor_pod())
-    decision = decide(book.state, book.now)
+    cluster = cluster_of(
+        node("n1", cpu="2"), running("a", "n1", cpu="2"), running("b", "n1"), preemptor_pod()
+    )
+    decision = decide(cluster.state, cluster.now)
     assert decision is not None
     assert decision.victims == {"default/a"}
-    return book, decision
+    return cluster, decision
 
 
 @pytest.mark.parametrize(
     ("change", "still"),
     [
-        pytest.param(lambda book: book.delete("Pod", "default/a", grace=0), False, id="the victim is gone"),
-        pytest.param(lambda book: book.delete("Pod", "default/a", grace=9), False, id="the victim ends"),
-        pytest.param(lambda book: book.delete("Pod", "default/b", grace=0), True, id="another Pod is gone"),
-        pytest.param(lambda book: book.apply([budget("k", {})]), False, id="a budget came"),
-        pytest.param(lambda book: book.apply([group("g", 1)]), False, id="a group came: ranks may differ"),
-        pytest.param(lambda book: book.apply([node("n1", cpu="1")]), False, id="its node shrank"),
-        pytest.param(lambda book: book.apply([node("n9")]), True, id="another node came"),
+        pytest.param(
+            lambda cluster: cluster.delete("Pod", "default/a", grace=0), False, id="the victim is gone"
+        ),
+        pytest.param(
+            lambda cluster: cluster.delete("Pod", "default/a", grace=9), False, id="the victim ends"
+        ),
+        pytest.param(
+            lambda cluster: cluster.delete("Pod", "default/b", grace=0), True, id="another Pod is gone"
+        ),
+        pytest.param(lambda cluster: cluster.apply([budget("k", {})]), False, id="a budget came"),
+        pytest.param(
+            lambda cluster: cluster.apply([group("g", 1)]), False, id="a group came: ranks may differ"
+        ),
+        pytest.param(lambda cluster: cluster.apply([node("n1", cpu="1")]), False, id="its node shrank"),
+        pytest.param(lambda cluster: cluster.apply([node("n9")]), True, id="another node came"),
     ],
 )
 def test_preemption_decision_is_invalidated_only_by_conflicting_changes(change: Any, still: bool) -> None:
-    book, decision = _with_victim()
-    change(book)
-    later = book.events[decision.snapshot :]
-    assert all(is_still_valid(decision, event, book.state) for event in later) is still
+    cluster, decision = _with_victim()
+    change(cluster)
+    later = cluster.events[decision.snapshot :]
+    assert all(is_still_valid(decision, event, cluster.state) for event in later) is still

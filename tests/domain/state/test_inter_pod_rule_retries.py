@@ -259,9 +259,9 @@ class RandomCluster:
                 limits = {} if least is None else {"minDomains": least}
                 rules = {"topologySpreadConstraints": [spread(draw.choice(["web", "db"]), key, **limits)]}
             case 4:
-                wake_condition = {"weight": 10, "podAffinityTerm": other}
+                preference = {"weight": 10, "podAffinityTerm": other}
                 kind = draw.choice(["podAffinity", "podAntiAffinity"])
-                rules = {"affinity": {kind: {PREFERRED: [wake_condition]}}}
+                rules = {"affinity": {kind: {PREFERRED: [preference]}}}
             case _:
                 pass
         cpu = draw.choice([0, 300, 900])

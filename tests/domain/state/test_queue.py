@@ -398,39 +398,43 @@ def test_each_event_requeues_only_the_pods_and_gangs_it_could_help(
 
 
 @given(default_clusters(min_size=12))
-def test_no_schedulable_entity_misses_its_retry_in_random_cluster(book: MemoryCluster) -> None:
-    assert missed_retries(book.state, book.now) == []
+def test_no_schedulable_entity_misses_its_retry_in_random_cluster(cluster: MemoryCluster) -> None:
+    assert missed_retries(cluster.state, cluster.now) == []
 
 
 # The indexes
 
 
 @given(default_clusters(min_size=8), st.lists(st.integers(-3, 90), min_size=1, max_size=12))
-def test_indexed_first_due_matches_linear_search_at_any_time(book: MemoryCluster, seconds: list[int]) -> None:
-    queue = book.state.queue
+def test_indexed_first_due_matches_linear_search_at_any_time(
+    cluster: MemoryCluster, seconds: list[int]
+) -> None:
+    queue = cluster.state.queue
     for second in seconds:  # in any order: a replay may look back
-        now = book.now + second * SECOND
+        now = cluster.now + second * SECOND
         assert queue.first_due(now) is queue._first_due_by_search(now)
 
 
 @given(default_clusters(min_size=8))
-def test_next_due_is_earliest_time_at_which_an_entity_can_be_attempted(book: MemoryCluster) -> None:
-    queue = copy_state(book.state).queue
+def test_next_due_is_earliest_time_at_which_an_entity_can_be_attempted(cluster: MemoryCluster) -> None:
+    queue = copy_state(cluster.state).queue
     due = queue.next_due_time()
     if due is None:
-        assert queue._first_due_by_search(book.now + 10**9 * SECOND) is None
-    elif due > book.now:
+        assert queue._first_due_by_search(cluster.now + 10**9 * SECOND) is None
+    elif due > cluster.now:
         assert queue._first_due_by_search(due - 1) is None
         assert queue._first_due_by_search(due) is not None
     else:
-        assert queue._first_due_by_search(book.now) is not None
+        assert queue._first_due_by_search(cluster.now) is not None
 
 
 @given(default_clusters(min_size=8), st.integers(0, 100))
-def test_in_order_lists_all_entities_by_lane_in_scheduling_order(book: MemoryCluster, seconds: int) -> None:
-    now = book.now + seconds * SECOND
-    listed = list(book.state.queue.entities_by_lane(now))
-    assert {found.name for _, found in listed} == book.state.queue.entities.keys()
+def test_in_order_lists_all_entities_by_lane_in_scheduling_order(
+    cluster: MemoryCluster, seconds: int
+) -> None:
+    now = cluster.now + seconds * SECOND
+    listed = list(cluster.state.queue.entities_by_lane(now))
+    assert {found.name for _, found in listed} == cluster.state.queue.entities.keys()
     for (lane, one), (next_lane, other) in pairwise(listed):
         assert list(Lane).index(lane) <= list(Lane).index(next_lane)
         if lane is next_lane is Lane.BACKOFF:
@@ -438,7 +442,7 @@ def test_in_order_lists_all_entities_by_lane_in_scheduling_order(book: MemoryClu
         elif lane is next_lane:
             assert one.sort_key() < other.sort_key()
     if listed and listed[0][0] is Lane.ACTIVE:
-        assert book.state.queue.first_due(now) is listed[0][1]
+        assert cluster.state.queue.first_due(now) is listed[0][1]
 
 
 def test_change_wakes_entities_subscribed_to_its_kind_or_a_broader_one() -> None:

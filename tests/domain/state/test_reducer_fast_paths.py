@@ -73,23 +73,23 @@ def queue_view(state: State, now: int) -> tuple[object, ...]:
     return queue.first_due(now), queue.next_due_time(), queue.next_incomplete_report(now), lanes
 
 
-def change_externally(book: MemoryCluster, random: Random) -> None:
+def change_externally(cluster: MemoryCluster, random: Random) -> None:
     """Bind random Pods and delete random groups, as another client might."""
-    without = [pod for pod in book.state.pods.values() if pod.node is None]
-    nodes = sorted(book.state.node_records)
+    without = [pod for pod in cluster.state.pods.values() if pod.node is None]
+    nodes = sorted(cluster.state.node_records)
     for each in random.sample(without, random.randint(0, len(without)) if nodes else 0):
-        book.append(PodBound(pod=each.key, uid=each.uid, group=each.group, node=random.choice(nodes)))
-    for group in list(book.state.groups.values()):
+        cluster.append(PodBound(pod=each.key, uid=each.uid, group=each.group, node=random.choice(nodes)))
+    for group in list(cluster.state.groups.values()):
         if random.random() < 0.2:
-            book.append(PodGroupDeleted(key=group.key, uid=group.uid))
+            cluster.append(PodGroupDeleted(key=group.key, uid=group.uid))
 
 
 @given(memory_clusters(min_size=10), st.randoms(use_true_random=False))
-def test_fold_gives_same_state_with_and_without_fast_paths(book: MemoryCluster, random: Random) -> None:
-    change_externally(book, random)
-    book.settle()
+def test_fold_gives_same_state_with_and_without_fast_paths(cluster: MemoryCluster, random: Random) -> None:
+    change_externally(cluster, random)
+    cluster.settle()
     short, long = State(), State()
-    for event in book.events:
+    for event in cluster.events:
         fold(short, [event])
         with without_fast_paths():
             fold(long, [event])
@@ -97,14 +97,14 @@ def test_fold_gives_same_state_with_and_without_fast_paths(book: MemoryCluster, 
 
 
 @given(memory_clusters(min_size=10), st.randoms(use_true_random=False))
-def test_queue_order_does_not_depend_on_earlier_queries(book: MemoryCluster, random: Random) -> None:
-    change_externally(book, random)
-    book.settle()
+def test_queue_order_does_not_depend_on_earlier_queries(cluster: MemoryCluster, random: Random) -> None:
+    change_externally(cluster, random)
+    cluster.settle()
     asked = State()
-    for event in book.events:
+    for event in cluster.events:
         queue_view(fold(asked, [event]), event.at)
         if random.random() < 0.1:
-            unasked = fold(State(), book.events[: event.position])
+            unasked = fold(State(), cluster.events[: event.position])
             assert queue_view(unasked, event.at) == queue_view(asked, event.at), event
 
 

@@ -56,17 +56,17 @@ def test_apply_matches_fold_without_mutating_the_input_state(log: list[Event]) -
 
 @given(default_clusters(min_size=8), st.integers(0, 100))
 def test_state_restored_from_snapshot_gives_same_scheduling_decision(
-    book: MemoryCluster, seconds: int
+    cluster: MemoryCluster, seconds: int
 ) -> None:
-    now = book.now + seconds * SECOND
-    restored = decode_state(encode_state(book.state))
-    assert decide(restored, now) == decide(book.state, now)
+    now = cluster.now + seconds * SECOND
+    restored = decode_state(encode_state(cluster.state))
+    assert decide(restored, now) == decide(cluster.state, now)
 
 
 @given(default_clusters(min_size=8))
-def test_state_restored_from_snapshot_has_same_derived_indexes(book: MemoryCluster) -> None:
+def test_state_restored_from_snapshot_has_same_derived_indexes(cluster: MemoryCluster) -> None:
     """A snapshot is counted in bulk, a log Pod by Pod."""
-    folded, restored = book.state, decode_state(encode_state(book.state))
+    folded, restored = cluster.state, decode_state(encode_state(cluster.state))
     derived = ("members", "bound_priorities", "group_priorities", "evicted", "nominated", "deleting_groups")
     for counted in derived:
         assert getattr(restored, counted) == getattr(folded, counted), counted
@@ -82,16 +82,16 @@ def test_state_restored_from_snapshot_has_same_derived_indexes(book: MemoryClust
 
 
 @given(default_clusters(min_size=8))
-def test_decide_is_deterministic_and_does_not_mutate_state(book: MemoryCluster) -> None:
-    before = encode_state(book.state)
-    first = decide(book.state, book.now)
-    assert encode_state(book.state) == before
-    assert decide(book.state, book.now) == first
+def test_decide_is_deterministic_and_does_not_mutate_state(cluster: MemoryCluster) -> None:
+    before = encode_state(cluster.state)
+    first = decide(cluster.state, cluster.now)
+    assert encode_state(cluster.state) == before
+    assert decide(cluster.state, cluster.now) == first
 
 
 @given(default_clusters(min_size=8))
-def test_incremental_member_and_node_indexes_match_recount_of_pods(book: MemoryCluster) -> None:
-    state = book.state
+def test_incremental_member_and_node_indexes_match_recount_of_pods(cluster: MemoryCluster) -> None:
+    state = cluster.state
     by_group: dict[str, list] = {}
     for each in state.pods.values():
         if each.group is not None and state.stage_of(each) is not PodStage.ENDED:
@@ -118,25 +118,29 @@ def test_incremental_member_and_node_indexes_match_recount_of_pods(book: MemoryC
 
 
 @given(default_clusters(min_size=8))
-def test_queue_has_entries_for_exactly_the_pending_pods_and_groups(book: MemoryCluster) -> None:
-    state = book.state
+def test_queue_has_entries_for_exactly_the_pending_pods_and_groups(cluster: MemoryCluster) -> None:
+    state = cluster.state
     waiting = {
         state.entity_name(each) for each in state.pods.values() if state.stage_of(each) is PodStage.PENDING
     }
     assert state.queue.entities.keys() == waiting
     for each in state.pods.values():
-        lane = state.lane_of(each, book.now)
+        lane = state.lane_of(each, cluster.now)
         assert (lane is None) is (state.stage_of(each) is not PodStage.PENDING)
 
 
 @given(default_clusters(min_size=8), st.randoms(use_true_random=False))
-def test_events_applied_to_state_copy_leave_original_unchanged(book: MemoryCluster, random: Random) -> None:
-    before = encode_state(book.state)
-    copy = copy_state(book.state)
+def test_events_applied_to_state_copy_leave_original_unchanged(
+    cluster: MemoryCluster, random: Random
+) -> None:
+    before = encode_state(cluster.state)
+    copy = copy_state(cluster.state)
     position = copy.position
-    fold(copy, [Event(position + 1, book.now, event_for_manifest(pod(f"new-{random.random()}", node="n0")))])
-    fold(copy, [Event(position + 2, book.now, event_for_manifest(node("new")))])
-    assert encode_state(book.state) == before
+    fold(
+        copy, [Event(position + 1, cluster.now, event_for_manifest(pod(f"new-{random.random()}", node="n0")))]
+    )
+    fold(copy, [Event(position + 2, cluster.now, event_for_manifest(node("new")))])
+    assert encode_state(cluster.state) == before
     assert encode_state(copy) != before
 
 

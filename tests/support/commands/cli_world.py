@@ -99,17 +99,17 @@ class MemoryCluster:
 
 def sample_cluster(folder: Path) -> MemoryCluster:
     """A gang that runs, one that is too big, one that is not complete, and single Pods."""
-    book = MemoryCluster(folder)
+    memory_cluster = MemoryCluster(folder)
     spare = {"key": "spare", "effect": "NoSchedule"}
-    book.apply(
+    memory_cluster.apply(
         node("n1", gpu=8, labels={"zone": "a"}),
         node("n2", gpu=8, unschedulable=True, taints=[spare]),
         group("trainer", 2),
         pod("trainer-0", cpu=1500, memory="4Gi", gpu=2, group="trainer"),
         pod("trainer-1", cpu=1500, memory="4Gi", gpu=2, group="trainer"),
     )
-    book.wait(60)
-    book.apply(
+    memory_cluster.wait(60)
+    memory_cluster.apply(
         group("big", 2),
         pod("big-0", gpu=4, group="big"),
         pod("big-1", gpu=4, group="big"),
@@ -118,7 +118,7 @@ def sample_cluster(folder: Path) -> MemoryCluster:
         pod("held", gates=["example.com/quota"]),
         pod("other", cpu="100m", namespace="team-a"),
     )
-    return book.wait(30)
+    return memory_cluster.wait(30)
 
 
 Golden = Callable[[str, str], None]

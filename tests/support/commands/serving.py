@@ -14,7 +14,7 @@ from typing import Any
 import httpx2
 
 from support.commands.forking import Forked
-from support.running.api_world import BOOK
+from support.running.api_world import GANGER_V1
 
 GANGER = Path(os.environ.get("GANGER") or Path(sys.executable).with_name("ganger"))
 """The command to test; the variable GANGER names another one than that of this checkout."""
@@ -44,7 +44,7 @@ class Server:
     def follow_until(self, event_type: str, after: int = 0) -> int:
         """Follow the log from `after` on; the position of the first event of a type."""
         headers = {"Accept": "text/event-stream", "Last-Event-ID": str(after)}
-        with self.client.stream("GET", f"{BOOK}/log", headers=headers) as stream:
+        with self.client.stream("GET", f"{GANGER_V1}/log", headers=headers) as stream:
             for line in stream.iter_lines():
                 if line.startswith("data: "):
                     event = json.loads(line.removeprefix("data: "))["event"]

@@ -33,9 +33,9 @@ class SmallCluster:
     Where memory is `scarce`, a rack can be asked for more than it has by Pods that do not request any.
     """
 
-    def __init__(self, random: Random, book: MemoryCluster, *, scarce: bool = False) -> None:
+    def __init__(self, random: Random, memory_cluster: MemoryCluster, *, scarce: bool = False) -> None:
         self.random = random
-        self.book = book
+        self.memory_cluster = memory_cluster
         self.memory = ("1Gi", "1Gi", "10Gi") if scarce else ("3Gi", "8Gi", "8Gi")
         self.numbers = count()
         self.rules = random.choice([0, 0, 0, 0.3])
@@ -48,14 +48,14 @@ class SmallCluster:
     def apply(self, manifests: list[Manifest]) -> bool:
         """Apply `manifests`. Return whether they were admitted."""
         try:
-            self.book.apply(manifests)
+            self.memory_cluster.apply(manifests)
         except Refused:
             return False
         return True
 
     def delete(self, kind: str, key: str) -> None:
         try:
-            self.book.delete(kind, key)
+            self.memory_cluster.delete(kind, key)
         except Refused:
             return
 
@@ -89,7 +89,7 @@ class SmallCluster:
         self.apply(made)
 
     def random_change(self) -> None:
-        random, state = self.random, self.book.state
+        random, state = self.random, self.memory_cluster.state
         match random.randrange(12):
             case 0 | 1 | 2:
                 self.add_job()
@@ -106,21 +106,21 @@ class SmallCluster:
             case 10 if state.pods:
                 self._end_pod(random.choice(sorted(state.pods)))
             case _:
-                self.book.wait(random.choice((1, 7, 400)))
+                self.memory_cluster.wait(random.choice((1, 7, 400)))
 
     def _change_minimum(self, key: str) -> None:
-        found = self.book.stored("PodGroup", key)
+        found = self.memory_cluster.stored("PodGroup", key)
         if found is not None and "gang" in found["spec"]["schedulingPolicy"]:
             found["spec"]["schedulingPolicy"] = {"gang": {"minCount": self.random.randint(1, 3)}}
             self.apply([found])
 
     def _reparent_composite(self, key: str) -> None:
         """Delete a composite, mostly to make it again, without or with another parent."""
-        found = self.book.stored("CompositePodGroup", key)
+        found = self.memory_cluster.stored("CompositePodGroup", key)
         assert found is not None
         name, spec = found["metadata"]["name"], dict(found["spec"])
         self.delete("CompositePodGroup", key)
-        parent = self.random.choice([None, *self.book.state.composites])
+        parent = self.random.choice([None, *self.memory_cluster.state.composites])
         spec.pop("parentCompositePodGroupName", None)
         if parent is not None:
             spec["parentCompositePodGroupName"] = parent.partition("/")[2]
@@ -129,7 +129,7 @@ class SmallCluster:
             self.apply([{**made, "spec": spec}])
 
     def _end_pod(self, key: str) -> None:
-        found = self.book.stored("Pod", key)
+        found = self.memory_cluster.stored("Pod", key)
         assert found is not None
         if found["spec"].get("nodeName"):
             status = {**found.get("status", {}), "phase": self.random.choice(("Succeeded", "Failed"))}
@@ -220,7 +220,7 @@ class SmallCluster:
         )
         made["metadata"]["labels"] = {"app": random.choice(APPS)}
         if where is not None and random.random() < 0.8:
-            started = rfc3339(self.book.now - random.randrange(5) * 1_000_000)
+            started = rfc3339(self.memory_cluster.now - random.randrange(5) * 1_000_000)
             made["status"] = {"phase": "Running", "startTime": started}
         if where is None and random.random() < 0.02:
             made["spec"]["schedulingGates"] = [{"name": "example.com/wait"}]
@@ -274,15 +274,15 @@ class SmallCluster:
         return made
 
 
-def play(random: Random, book: MemoryCluster, *, scarce: bool = False) -> None:
+def play(random: Random, memory_cluster: MemoryCluster, *, scarce: bool = False) -> None:
     """A random cluster, from its first nodes to the end of some changes."""
-    cluster = SmallCluster(random, book, scarce=scarce)
+    cluster = SmallCluster(random, memory_cluster, scarce=scarce)
     cluster.fill()
     for _ in range(random.randint(1, 3)):
         cluster.add_job()
-    book.settle()
+    memory_cluster.settle()
     for _ in range(random.randint(0, 5)):
         cluster.random_change()
         if random.random() < 0.6:
-            book.settle()
-    book.settle()
+            memory_cluster.settle()
+    memory_cluster.settle()

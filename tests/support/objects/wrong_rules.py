@@ -51,7 +51,7 @@ def youngest_first(patch):
 
 def _patch_commit_check(patch, check):
     for module in (atomic_commit, decision_replayer):
-        patch.setattr(module, "still_holds", check)
+        patch.setattr(module, "is_still_valid", check)
 
 
 def commit_check_always_passes(patch):

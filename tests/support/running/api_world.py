@@ -21,7 +21,7 @@ PODS = f"{CORE}/namespaces/default/pods"
 NODES = f"{CORE}/nodes"
 SCHEDULING = "/apis/scheduling.k8s.io/v1beta1"
 GROUPS = f"{SCHEDULING}/namespaces/default/podgroups"
-BOOK = "/ganger/v1"
+GANGER_V1 = "/ganger/v1"
 
 
 class Api:
@@ -65,7 +65,7 @@ def application(clusters: Clusters, name: str = "") -> FastAPI:
     app = _app(name)
     app.state.clusters = clusters
     app.state.policy = AccessPolicy()
-    app.state.required_slots = AllSlots()
+    app.state.slots = AllSlots()
     return app
 
 

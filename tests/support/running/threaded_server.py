@@ -13,10 +13,10 @@ from support.running.api_world import application
 
 
 @contextmanager
-def serving(book: MemoryCluster, name: str = "remote") -> Iterator[str]:
-    """The URL of a server without a worker on the store of `book`, at the time of `book`."""
+def serving(cluster: MemoryCluster, name: str = "remote") -> Iterator[str]:
+    """The URL of a server without a worker on the store of `cluster`, at the time of `cluster`."""
     with (
-        closing(Clusters(book.store, "default", clock=lambda: book.clock, work=False)) as clusters,
+        closing(Clusters(cluster.store, "default", clock=lambda: cluster.clock, work=False)) as clusters,
         listening(application(clusters, name)) as url,
     ):
         yield url

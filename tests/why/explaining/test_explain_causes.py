@@ -217,9 +217,9 @@ def other_scheduler() -> MemoryLog:
 def dying_with_another_priority() -> MemoryLog:
     odd = pod("odd", group="g", priorityClassName="high")
     odd["metadata"]["finalizers"] = ["example.com/keep"]
-    book = MemoryCluster(node("n1"), priority_class("high", 7), group("g", 1), *members(1), odd)
-    book.delete("Pod", "default/odd")
-    return book.decide()
+    cluster = MemoryCluster(node("n1"), priority_class("high", 7), group("g", 1), *members(1), odd)
+    cluster.delete("Pod", "default/odd")
+    return cluster.decide()
 
 
 @pytest.mark.parametrize(

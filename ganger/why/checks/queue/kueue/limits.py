@@ -231,10 +231,12 @@ def _binding_limit_clauses(
         used = format_amount(pair.resource, tree.used(limit.node, pair))
         yield (f"{name} shares {amount}, of which {used} are in use",)
         keepers = [
-            each for each in tree.queues_under(limit.node) if each != queue.node and tree.kept(each, pair)
+            each
+            for each in tree.queues_under(limit.node)
+            if each != queue.node and tree.unlendable_quota(each, pair)
         ]
         for each in keepers[:_MAX_NAMED_USERS]:
-            kept = format_amount(pair.resource, tree.kept(each, pair))
+            kept = format_amount(pair.resource, tree.unlendable_quota(each, pair))
             yield (f"the lendingLimit of ClusterQueue {each.name} keeps {kept}{unit}",)
 
 
