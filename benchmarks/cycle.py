@@ -5,7 +5,7 @@ from itertools import count
 
 from benchmarks.harness import THE_COST, Row, median_ratio
 from benchmarks.workbench import gang, scratch_store
-from ganger.domain.log.upcasters import draft_event
+from ganger.domain.log.upcasters import encode_event_for_append
 from ganger.domain.scheduling.cycle import decide
 from ganger.store.engine import Store
 from ganger.store.log import EventLog
@@ -32,7 +32,7 @@ def _large_gang(store: Store) -> Row:
     decision = decide(cluster.state, cluster.clock.now())
     assert decision is not None
     assert len(decision.payloads) == PODS + 1
-    drafts = [draft_event(payload, actor="scheduler") for payload in decision.payloads]
+    drafts = [encode_event_for_append(payload, actor="scheduler") for payload in decision.payloads]
     streams = count()
 
     def append_alone() -> None:
@@ -41,7 +41,9 @@ def _large_gang(store: Store) -> Row:
     def whole_cycle() -> None:
         again = decide(cluster.state, cluster.clock.now())
         assert again is not None
-        next_log().append([draft_event(payload, actor="scheduler") for payload in again.payloads], at=0)
+        next_log().append(
+            [encode_event_for_append(payload, actor="scheduler") for payload in again.payloads], at=0
+        )
 
     next_log: Callable[[], EventLog] = lambda: EventLog(store, f"bench-{next(streams)}")  # noqa: E731
     times = 1 / median_ratio(whole_cycle, append_alone, runs=15)

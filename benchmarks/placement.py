@@ -14,7 +14,7 @@ from ganger.domain.nodes.filter import feasible_nodes
 from ganger.domain.nodes.node_table import NodeTable
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place_pods
-from ganger.domain.nodes.score import score_by_facts, score_by_usage
+from ganger.domain.nodes.score import score_by_node_properties, score_by_usage
 
 NODES = 5_000
 MANY_NODES = 100_000
@@ -53,7 +53,7 @@ def used_nodes(count: int = NODES, *, zones: int = 0, peers: Sequence[Peer] = ()
 def recomputed(usage: NodeUsage, wanted: PodShape) -> int:
     """The row for one more Pod, after one pass over all nodes."""
     rows = np.flatnonzero(feasible_nodes(usage, wanted))
-    points = score_by_facts(node_eligibility(usage, wanted), rows, usage.profile.weights)
+    points = score_by_node_properties(node_eligibility(usage, wanted), rows, usage.profile.weights)
     points += score_by_usage(usage, wanted, rows)
     row = int(rows[np.argmax(points)])
     usage.assume(row, wanted)

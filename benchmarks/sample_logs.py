@@ -21,7 +21,7 @@ from ganger.domain.log.events import (
     PodUpdated,
 )
 from ganger.domain.log.scheduler_version import SCHEDULER
-from ganger.domain.log.upcasters import EVENT_READER, draft_event
+from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.store.append import EventBatch
@@ -40,7 +40,7 @@ def sample_log(events: int, others: Callable[[], int] = lambda: 0) -> Iterator[D
 
     `others` returns how many other events were appended between them so far.
     """
-    return (draft_event(payload, actor="bench") for payload in islice(_payloads(others), events))
+    return (encode_event_for_append(payload, actor="bench") for payload in islice(_payloads(others), events))
 
 
 def running(nodes: int, gangs: int) -> Iterator[Draft]:
@@ -49,12 +49,12 @@ def running(nodes: int, gangs: int) -> Iterator[Draft]:
     Each gang has `EVENTS_A_GANG` events.
     """
     for number in range(nodes):
-        yield draft_event(_node_added(number), actor="bench")
+        yield encode_event_for_append(_node_added(number), actor="bench")
     position = nodes
     for gang in range(gangs):
         for payload in _one_gang(gang, position, nodes, born=rfc3339(parse_rfc3339(BORN) + gang * SECOND)):
             position += 1
-            yield draft_event(payload, actor="bench")
+            yield encode_event_for_append(payload, actor="bench")
 
 
 def gpu_jobs() -> Iterator[EventBatch]:
@@ -67,7 +67,9 @@ def gpu_jobs() -> Iterator[EventBatch]:
         if gang >= LIVE_GANGS:
             payloads += _end_of_gang(gang - LIVE_GANGS)
         position += len(payloads)
-        yield EventBatch(drafts=[draft_event(payload, actor="bench") for payload in payloads], at=at)
+        yield EventBatch(
+            drafts=[encode_event_for_append(payload, actor="bench") for payload in payloads], at=at
+        )
 
 
 def filled(log: EventLog, drafts: Iterator[Draft]) -> EventLog:

@@ -29,7 +29,7 @@ class FieldError:
 
 
 class Refused(GangerError):
-    """A refused request; nothing of its batch is in the log.
+    """An API request is rejected, as with a Kubernetes Status; nothing of its batch is stored.
 
     `kind` is the value of `details.kind`: the kind for Invalid, else the resource (`podgroups`).
     """

@@ -44,7 +44,7 @@ _FIRST_TIME: Final = {
 
 
 class WaitDurations(NamedTuple):
-    """The microseconds of a wait, by its parts."""
+    """The microseconds that a job has waited in a queue, for nodes, and for its containers to start."""
 
     queue: int
     scheduling: int
@@ -52,7 +52,7 @@ class WaitDurations(NamedTuple):
 
 
 class JobLifecycle(msgspec.Struct, array_like=True, gc=False):
-    """`admitted`, `bound` and `started` are when the job first reached SCHEDULING, STARTING and RUNNING.
+    """A job's state, and when it was first `admitted`, `bound` and `started`.
 
     Each is None until then, and so are all later ones. A job can have `ended` without a start.
     """
@@ -73,14 +73,14 @@ class JobLifecycle(msgspec.Struct, array_like=True, gc=False):
             if (field := _FIRST_TIME.get(self.stage)) and getattr(self, field) is None:
                 setattr(self, field, at)
 
-    def revert_to_before(self, stage: JobState) -> None:
+    def forget_reaching_state(self, stage: JobState) -> None:
         """Forget that the job has reached `stage` or a later state, since it never did."""
         self.stage = self.stage if self.stage is JobState.ENDED else min(self.stage, JobState(stage - 1))
         for each, field in _FIRST_TIME.items():
             if each >= stage:
                 setattr(self, field, None)
 
-    def with_ordered_times(self) -> "JobLifecycle":
+    def with_ascending_timestamps(self) -> "JobLifecycle":
         """A copy whose times ascend. Objects have only whole seconds, and a log can learn of a step late."""
         created, admitted, bound, started = self.created, self.admitted, self.bound, self.started
         if started is not None:
@@ -117,7 +117,7 @@ def job_state_of(needs: int, on_nodes: int, running: int, *, is_gated: bool = Fa
 
 
 def min_pods_of_tree(tree: Tree) -> int:
-    """The fewest Pods with which `tree` has its minimum."""
+    """The fewest Pods with which a tree of PodGroups reaches its minimum."""
     return count_missing_pods(tree, lambda _: 0)
 
 

@@ -13,7 +13,7 @@ from sqlalchemy import URL, Connection, Engine
 from sqlalchemy.exc import DBAPIError
 from sqlalchemy.exc import TimeoutError as PoolTimeout
 
-from ganger.domain.kube.locations import mask_secrets
+from ganger.domain.kube.url_masking import mask_secrets
 from ganger.store import schema_revision
 from ganger.store.change_feed import HEADS_SQL, ChangeFeed, Positions
 from ganger.store.clock_skew import ClockSkew

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from ganger.api.kubernetes.resource import Resource
 from ganger.domain.admission import faults
 from ganger.domain.admission.admit import UNKNOWN_FIELD
-from ganger.domain.admission.api_types.structs import decode, unknown_fields
+from ganger.domain.admission.api_types.structs import decode, unknown_field_paths
 from ganger.domain.admission.rules_by_kind import RULES
 from ganger.domain.errors import BadRequest, Invalid, Refused
 from ganger.worker.batch import RequestOutcome
@@ -36,9 +36,9 @@ class FieldValidation:
         if self.mode != "Strict":
             return
         kind, rules = self.resource.kind, RULES[self.resource.kind.name]
-        there = () if before is None else unknown_fields(rules.read_stored(before))
+        there = () if before is None else unknown_field_paths(rules.decode_stored_object(before))
         made = decode(rules.model, kind, self.resource.version, manifest)
-        new = sorted(set(unknown_fields(made)).difference(there))
+        new = sorted(set(unknown_field_paths(made)).difference(there))
         if new:
             raise self._strict_decoding_error(new)
 

@@ -174,7 +174,7 @@ def _count_queued(state: State, now: int) -> Count[tuple[Lane, str]]:
     for entity in state.queue.entities.values():
         lane = state.queue.lane_of(entity, now)
         found[lane, "pod" if entity.is_pod else "podgroup"] += 1
-        found[lane, "pods"] += 1 if entity.is_pod else len(state.waiting_pods(entity.name).pending)
+        found[lane, "pods"] += 1 if entity.is_pod else len(state.pending_record_of(entity.name).pending)
     return found
 
 
@@ -217,7 +217,7 @@ class PolicyMetrics(Collector):
         for cluster in self._clusters:
             name = cluster.log.stream
             with cluster.lock:
-                if cluster.state.others_decide:
+                if cluster.state.is_observe_only:
                     continue
                 policy.add_metric([name, cluster.state.config.policy], 1)
                 found = active_reservations(cluster.state, cluster.clock.now())

@@ -79,7 +79,7 @@ _Cells = tuple[str, tuple[str, ...]]
 def _pod_group_cells(state: State, key: str, now: int) -> _Cells:
     group, members = state.groups[key], state.members_of(key)
     started = f"{len(members.bound)} of {members.created_count}"
-    return _queue_state_text(state, state.forest.entity_name(key), now, started=bool(members.bound)), (
+    return _queue_state_text(state, state.forest.root_entity_name(key), now, started=bool(members.bound)), (
         _policy_text(group, "minCount"),
         started,
         str(group.priority),
@@ -92,7 +92,7 @@ def _composite_cells(state: State, key: str, now: int) -> _Cells:
     leaves = [state.members_of(leaf.key) for leaf in state.forest.leaves(key)]
     bound, created = sum(len(each.bound) for each in leaves), sum(each.created_count for each in leaves)
     return _queue_state_text(
-        state, state.forest.entity_name(key, COMPOSITE_POD_GROUP.name), now, started=bool(bound)
+        state, state.forest.root_entity_name(key, COMPOSITE_POD_GROUP.name), now, started=bool(bound)
     ), (
         _policy_text(group, "minGroupCount"),
         f"{bound} of {created}",

@@ -17,7 +17,7 @@ from ganger.api.pages.paging import paginate, sort_rows
 from ganger.api.pages.quota_bars import BarPart
 from ganger.api.url_parameters import detached_state
 from ganger.domain.admission.label_selectors import matches_labels, parse_label_selector
-from ganger.domain.gpus.cards import Gpus, gpu_amounts, to_card_count
+from ganger.domain.gpus.cards import Gpus, filter_gpu_resources, to_card_count
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
 from ganger.domain.kube.resources import CPU, MEMORY
 from ganger.domain.kube.wording import by_count, format_gpus
@@ -158,7 +158,9 @@ def _node_row(state: State, node: NodeUse, largest: Gpus) -> _Row:
             bar.append(BarPart(name, round(100 * left / largest, 2), round(100 * amount / largest, 2)))
             left += amount
     use = f"{_format_gpus(node.used)} of {_format_gpus(node.gpus)}" if bar else ""
-    of_gpus = dict(gpu_amounts(state.nodes.facts(node.name).allocatable.items(), state.gpu_claims.named))
+    of_gpus = dict(
+        filter_gpu_resources(state.nodes.facts(node.name).allocatable.items(), state.gpu_claims.named)
+    )
     others = [name for name in node.left if is_extended_resource(name) and name not in of_gpus]
     return _Row(
         name=node.name,

@@ -19,7 +19,7 @@ from typing import Final
 
 from ganger.api.tenants.common_words import WORD, is_common_word, may_be_name
 from ganger.api.tenants.names import NameIndex, namespace_of, needs_cluster_wide_right
-from ganger.domain.findings.phrase import mask_names
+from ganger.domain.findings.phrase import mask_namespace_and_name
 from ganger.domain.kube.wording import HIDDEN
 
 HIDDEN_KEY: Final = f"{HIDDEN}/{HIDDEN}"
@@ -158,7 +158,7 @@ class RefusalFilter(TextFilter):
 
 
 def _redact_reference(reference: str) -> str:
-    return mask_names(reference) if _SUBJECT.fullmatch(reference) else HIDDEN_KEY
+    return mask_namespace_and_name(reference) if _SUBJECT.fullmatch(reference) else HIDDEN_KEY
 
 
 class PageLink(str):

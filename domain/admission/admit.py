@@ -14,8 +14,8 @@ from ganger.domain.admission import groups
 from ganger.domain.admission.api_types import meta
 from ganger.domain.admission.api_types.core import Pod
 from ganger.domain.admission.api_types.meta import DEFAULT_NAMESPACE, Object, ObjectMeta
-from ganger.domain.admission.api_types.structs import Struct, decode, unknown_fields
-from ganger.domain.admission.check_stored import check_followers_field
+from ganger.domain.admission.api_types.structs import Struct, decode, unknown_field_paths
+from ganger.domain.admission.check_stored import validate_follower_pods_field
 from ganger.domain.admission.claims.other_writers import OtherObjects
 from ganger.domain.admission.faults import invalid_object_error
 from ganger.domain.admission.rules_by_kind import RULES
@@ -76,7 +76,9 @@ def create(
     observed in another cluster. `namespace` is that of the request; None: the default namespace.
     """
     kind = kind_of(manifest)
-    return _create(world, kind, _decode_manifest(kind, manifest), namespace=namespace, now=now, uid=uid)
+    return _admit_decoded_create(
+        world, kind, _decode_manifest(kind, manifest), namespace=namespace, now=now, uid=uid
+    )
 
 
 def update(world: AdmissionView, manifest: Mapping[str, Any], *, namespace: str | None) -> Admitted:
@@ -85,8 +87,8 @@ def update(world: AdmissionView, manifest: Mapping[str, Any], *, namespace: str 
     Fields that admission or the scheduler has set remain if the manifest leaves them out. If the manifest has
     a resourceVersion, it must be the current one.
     """
-    kind, made, key, stored = _find_update_target(world, manifest, namespace)
-    return _update(world, kind, made, key, stored, applied=False)
+    kind, decoded, key, stored = _find_update_target(world, manifest, namespace)
+    return _admit_decoded_update(world, kind, decoded, key, stored, applied=False)
 
 
 def apply(
@@ -97,18 +99,18 @@ def apply(
     decoded = _decode_manifest(kind, manifest)
     if not decoded.meta.name and decoded.meta.generate_name:
         raise BadRequest(f"from {decoded.meta.generate_name}: cannot use generate name with apply")
-    key = _set_namespace_get_key(kind, decoded.meta, namespace)
+    key = _default_namespace_and_get_key(kind, decoded.meta, namespace)
     stored = world.get(kind.name, key)
     if stored is None:
-        return _create(world, kind, decoded, namespace=namespace, now=now, uid=uid)
-    return _update(world, kind, decoded, key, stored, applied=True)
+        return _admit_decoded_create(world, kind, decoded, namespace=namespace, now=now, uid=uid)
+    return _admit_decoded_update(world, kind, decoded, key, stored, applied=True)
 
 
-def with_controller_fields(manifest: Mapping[str, Any], stored: Mapping[str, Any]) -> dict[str, Any]:
+def merge_controller_written_fields(manifest: Mapping[str, Any], stored: Mapping[str, Any]) -> dict[str, Any]:
     """Add to `manifest` what controllers wrote into `stored`, so that `update` acts like `apply`."""
     kind = kind_of(manifest)
     made, rules = _decode_manifest(kind, manifest), RULES[kind.name]
-    rules.keep_on_apply(made, rules.read_stored(stored))
+    rules.keep_on_apply(made, rules.decode_stored_object(stored))
     return dict(made.dump())
 
 
@@ -119,11 +121,11 @@ def update_status(world: AdmissionView, manifest: Mapping[str, Any], *, namespac
     """
     kind, decoded, key, stored = _find_update_target(world, manifest, namespace)
     rules = RULES[kind.name]
-    old = rules.read_stored(stored)
+    old = rules.decode_stored_object(stored)
     _check_uid_and_version(world, kind, key, decoded.meta, old.meta)
     warnings = _field_warnings(kind, decoded, decoded.dump())
     made_status = getattr(decoded, "status", None)
-    decoded = rules.read_stored(stored)
+    decoded = rules.decode_stored_object(stored)
     if rules.observed:
         decoded.status = made_status
         rules.set_defaults(decoded)
@@ -139,15 +141,15 @@ def _find_update_target(
     Raises NotFound if the object does not exist, and a Refused if the manifest cannot be read.
     """
     kind = kind_of(manifest)
-    made = _decode_manifest(kind, manifest)
-    key = _set_namespace_get_key(kind, made.meta, namespace)
+    decoded = _decode_manifest(kind, manifest)
+    key = _default_namespace_and_get_key(kind, decoded.meta, namespace)
     stored = world.get(kind.name, key)
     if stored is None:
-        raise kinds.not_found_error(kind, made.meta.name or "")
-    return kind, made, key, stored
+        raise kinds.not_found_error(kind, decoded.meta.name or "")
+    return kind, decoded, key, stored
 
 
-def _create(
+def _admit_decoded_create(
     world: AdmissionView, kind: Kind, decoded: Object, *, namespace: str | None, now: int, uid: str
 ) -> Admitted:
     rules = RULES[kind.name]
@@ -160,7 +162,7 @@ def _create(
         metadata.resource_version = None
     if not metadata.name and metadata.generate_name:
         metadata.name = meta.generated_name(metadata.generate_name, metadata.uid)
-    key = _set_namespace_get_key(kind, metadata, namespace)
+    key = _default_namespace_and_get_key(kind, metadata, namespace)
     if not rules.observed:
         _drop_status(decoded)
     rules.set_defaults(decoded)
@@ -184,7 +186,7 @@ def _create(
     )
 
 
-def _update(
+def _admit_decoded_update(
     world: AdmissionView,
     kind: Kind,
     decoded: Object,
@@ -194,7 +196,7 @@ def _update(
     applied: bool,
 ) -> Admitted:
     rules = RULES[kind.name]
-    old = rules.read_stored(stored)
+    old = rules.decode_stored_object(stored)
     rules.set_defaults(old)  # an observed or a planned object can lack them
     _check_uid_and_version(world, kind, key, decoded.meta, old.meta)
     _carry_over_metadata(
@@ -225,12 +227,13 @@ def _build_update_result(
     if kind is kinds.POD and complete["spec"] != stored.get("spec"):
         complete["metadata"]["generation"] = (old.meta.generation or 0) + 1
     change: Change = "unchanged" if complete == old.dump() else "configured"
-    gone = change == "configured" and _completes_deletion(world, kind, key, decoded, old)
+    gone = change == "configured" and _update_finishes_deletion(world, kind, key, decoded, old)
     return Admitted(kind=kind, key=key, object=complete, change=change, warnings=warnings, gone=gone)
 
 
-def _completes_deletion(world: AdmissionView, kind: Kind, key: str, decoded: Object, old: Object) -> bool:
-    """Return True if this update removes an object that is being deleted."""
+def _update_finishes_deletion(
+    world: AdmissionView, kind: Kind, key: str, decoded: Object, old: Object
+) -> bool:
     if old.meta.deletion_timestamp is None or decoded.meta.finalizers:
         return False
     if isinstance(decoded, Pod):
@@ -243,11 +246,11 @@ def _completes_deletion(world: AdmissionView, kind: Kind, key: str, decoded: Obj
 def _decode_manifest(kind: Kind, manifest: Mapping[str, Any]) -> Any:
     version = str(manifest["apiVersion"]).rpartition("/")[2]
     made = decode(RULES[kind.name].model, kind, version, to_stored_version(kind, version, manifest))
-    check_followers_field(kind, manifest)
+    validate_follower_pods_field(kind, manifest)
     return made
 
 
-def _set_namespace_get_key(kind: Kind, metadata: ObjectMeta, namespace: str | None) -> str:
+def _default_namespace_and_get_key(kind: Kind, metadata: ObjectMeta, namespace: str | None) -> str:
     """Set the namespace of the object, and return its key. Raises BadRequest if two are given."""
     if kind.namespaced:
         metadata.namespace = metadata.namespace or namespace or DEFAULT_NAMESPACE
@@ -259,21 +262,21 @@ def _set_namespace_get_key(kind: Kind, metadata: ObjectMeta, namespace: str | No
     return kind.key_of(metadata.namespace, metadata.name or "")
 
 
-def _normalize_deletion_fields(made: Object, old: ObjectMeta | None) -> None:
+def _normalize_deletion_fields(decoded: Object, old: ObjectMeta | None) -> None:
     """Preserve a deletion that was observed in another cluster, if something there will complete it.
 
     That is so for a Pod on a node, and for an object with finalizers. Otherwise the deletion fields of a
     manifest are ignored, as in Kubernetes.
     """
-    new = made.meta
+    new = decoded.meta
     before = None if old is None else old.deletion_timestamp
-    observed = isinstance(made, Pod) and (made.ensured_spec.node_name or new.finalizers)
+    observed = isinstance(decoded, Pod) and (decoded.ensured_spec.node_name or new.finalizers)
     if new.deletion_timestamp is None and new.deletion_grace_period_seconds is None:
         return
     if new.deletion_timestamp is None or (before is None and not observed):
         new.deletion_timestamp = new.deletion_grace_period_seconds = None
-    elif new.deletion_grace_period_seconds is None and isinstance(made, Pod):
-        spec = made.ensured_spec
+    elif new.deletion_grace_period_seconds is None and isinstance(decoded, Pod):
+        spec = decoded.ensured_spec
         new.deletion_grace_period_seconds = spec.termination_grace_period_seconds if spec.node_name else 0
 
 
@@ -310,14 +313,14 @@ def _carry_over_metadata(kind: Kind, new: ObjectMeta, old: ObjectMeta, *, keep_p
     new.finalizers = finalizers or None
 
 
-def _merge_status(made: Any, old: Any, *, observed: bool) -> None:
-    """Replace the observed fields of the status; the others remain."""
+def _merge_status(decoded: Any, old: Any, *, observed: bool) -> None:
+    """Merge the stored status into the new one, whose fields win only if the kind's is `observed`."""
     if not hasattr(old, "status"):
         return
-    if made.status is None or not observed:
-        made.status = old.status
+    if decoded.status is None or not observed:
+        decoded.status = old.status
     elif old.status is not None:
-        made.status = type(old.status).read({**old.status.dump(), **made.status.dump()})
+        decoded.status = type(old.status).read({**old.status.dump(), **decoded.status.dump()})
 
 
 def _drop_status(made: Any) -> None:
@@ -325,13 +328,13 @@ def _drop_status(made: Any) -> None:
         made.status = None
 
 
-def _raise_if_invalid(kind: Kind, given: ObjectMeta, faults: list[FieldError]) -> None:
+def _raise_if_invalid(kind: Kind, metadata: ObjectMeta, faults: list[FieldError]) -> None:
     if faults:
-        raise invalid_object_error(kind, given.name or "", faults)
+        raise invalid_object_error(kind, metadata.name or "", faults)
 
 
-def _field_warnings(kind: Kind, made: Struct, complete: Mapping[str, Any]) -> tuple[str, ...]:
-    unknown = [f'{UNKNOWN_FIELD}"{path}"' for path in sorted(unknown_fields(made))]
+def _field_warnings(kind: Kind, decoded: Struct, complete: Mapping[str, Any]) -> tuple[str, ...]:
+    unknown = [f'{UNKNOWN_FIELD}"{path}"' for path in sorted(unknown_field_paths(decoded))]
     return (*unknown, *_ignored_field_warnings(kind, complete))
 
 

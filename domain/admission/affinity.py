@@ -14,7 +14,11 @@ from ganger.domain.admission.api_types.core import (
     PodAntiAffinity,
     TopologySpreadConstraint,
 )
-from ganger.domain.admission.api_types.meta import LabelSelector, operator_faults, selector_faults
+from ganger.domain.admission.api_types.meta import (
+    LabelSelector,
+    label_selector_faults,
+    selector_operator_faults,
+)
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.pod_affinity import PREFERRED, REQUIRED
 
@@ -24,14 +28,14 @@ _MAX_WEIGHT = 100
 
 
 def affinity_faults(path: str, affinity: Affinity) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if affinity.node_affinity is not None:
-        found += _node_affinity_faults(f"{path}.nodeAffinity", affinity.node_affinity)
+        errors += _node_affinity_faults(f"{path}.nodeAffinity", affinity.node_affinity)
     if affinity.pod_affinity is not None:
-        found += _pod_affinity_faults(f"{path}.podAffinity", affinity.pod_affinity)
+        errors += _pod_affinity_faults(f"{path}.podAffinity", affinity.pod_affinity)
     if affinity.pod_anti_affinity is not None:
-        found += _pod_affinity_faults(f"{path}.podAntiAffinity", affinity.pod_anti_affinity)
-    return found
+        errors += _pod_affinity_faults(f"{path}.podAntiAffinity", affinity.pod_anti_affinity)
+    return errors
 
 
 def topology_spread_faults(
@@ -63,15 +67,15 @@ def topology_spread_faults(
         for field, policy in policies.items():
             if policy is not None and policy not in _NODE_POLICIES:
                 errors.append(faults.not_supported(f"{at}.{field}", policy, _NODE_POLICIES))
-        errors += _label_keys_faults(
+        errors += _match_label_keys_faults(
             f"{at}.matchLabelKeys", constraint.match_label_keys, constraint.label_selector
         )
-        errors += selector_faults(f"{at}.labelSelector", constraint.label_selector)
+        errors += label_selector_faults(f"{at}.labelSelector", constraint.label_selector)
     return errors
 
 
 def node_selector_faults(path: str, selector: NodeSelector) -> list[FieldError]:
-    """The errors in a node selector that must match."""
+    """Validate a required node selector, which needs at least one term."""
     at = f"{path}.nodeSelectorTerms"
     if not selector.node_selector_terms:
         return [faults.required(at, "must have at least one node selector term")]
@@ -85,13 +89,13 @@ def _min_domains_faults(path: str, constraint: TopologySpreadConstraint) -> list
     least = constraint.min_domains
     if least is None:
         return []
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if least <= 0:
-        found.append(faults.invalid(f"{path}.minDomains", least, "must be greater than zero"))
+        errors.append(faults.invalid(f"{path}.minDomains", least, "must be greater than zero"))
     if constraint.when_unsatisfiable != "DoNotSchedule":
         text = "can only use minDomains if whenUnsatisfiable=DoNotSchedule, not ScheduleAnyway"
-        found.append(faults.invalid(f"{path}.minDomains", least, text))
-    return found
+        errors.append(faults.invalid(f"{path}.minDomains", least, text))
+    return errors
 
 
 def _node_affinity_faults(path: str, affinity: NodeAffinity) -> list[FieldError]:
@@ -126,14 +130,14 @@ def _node_term_faults(path: str, term: NodeSelectorTerm, *, required: bool) -> l
 
 def _match_expression_faults(path: str, requirement: NodeSelectorRequirement) -> list[FieldError]:
     operator, values = requirement.operator or "", requirement.values or []
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if operator not in ("Gt", "Lt"):
-        found += operator_faults(path, operator, values)
+        errors += selector_operator_faults(path, operator, values)
     elif len(values) != 1:
         text = "must be specified single value when `operator` is 'Lt' or 'Gt'"
-        found.append(faults.required(f"{path}.values", text))
+        errors.append(faults.required(f"{path}.values", text))
     key = requirement.key or ""
-    return found + [faults.invalid(f"{path}.key", key, text) for text in names.qualified_errors(key)]
+    return errors + [faults.invalid(f"{path}.key", key, text) for text in names.qualified_name_errors(key)]
 
 
 def _match_field_faults(path: str, requirement: NodeSelectorRequirement) -> list[FieldError]:
@@ -158,32 +162,34 @@ def _pod_affinity_faults(path: str, affinity: PodAffinity | PodAntiAffinity) -> 
     errors: list[FieldError] = []
     required = affinity.required_during_scheduling_ignored_during_execution
     for index, term in enumerate(required or ()):
-        errors += _pod_term_faults(f"{path}.{REQUIRED}[{index}]", term)
+        errors += _pod_affinity_term_faults(f"{path}.{REQUIRED}[{index}]", term)
     preferred = affinity.preferred_during_scheduling_ignored_during_execution
     for index, item in enumerate(preferred or ()):
         at = f"{path}.{PREFERRED}[{index}]"
         errors += _weight_faults(at, item.weight)
-        errors += _pod_term_faults(f"{at}.podAffinityTerm", item.pod_affinity_term or PodAffinityTerm())
+        errors += _pod_affinity_term_faults(
+            f"{at}.podAffinityTerm", item.pod_affinity_term or PodAffinityTerm()
+        )
     return errors
 
 
-def _pod_term_faults(path: str, term: PodAffinityTerm) -> list[FieldError]:
-    found = selector_faults(f"{path}.labelSelector", term.label_selector)
-    found += selector_faults(f"{path}.namespaceSelector", term.namespace_selector)
+def _pod_affinity_term_faults(path: str, term: PodAffinityTerm) -> list[FieldError]:
+    errors = label_selector_faults(f"{path}.labelSelector", term.label_selector)
+    errors += label_selector_faults(f"{path}.namespaceSelector", term.namespace_selector)
     for name in term.namespaces or ():
-        found += [faults.invalid(f"{path}.namespace", name, text) for text in names.dns_label_errors(name)]
-    found += _topology_key_faults(path, term.topology_key)
+        errors += [faults.invalid(f"{path}.namespace", name, text) for text in names.dns_label_errors(name)]
+    errors += _topology_key_faults(path, term.topology_key)
     alike, unlike = term.match_label_keys or [], term.mismatch_label_keys or []
-    found += _label_keys_faults(f"{path}.matchLabelKeys", alike, term.label_selector)
-    found += _label_keys_faults(f"{path}.mismatchLabelKeys", unlike, term.label_selector)
+    errors += _match_label_keys_faults(f"{path}.matchLabelKeys", alike, term.label_selector)
+    errors += _match_label_keys_faults(f"{path}.mismatchLabelKeys", unlike, term.label_selector)
     for index, key in enumerate(alike):
         if key in unlike:
             text = "exists in both matchLabelKeys and mismatchLabelKeys"
-            found.append(faults.invalid(f"{path}.matchLabelKeys[{index}]", key, text))
-    return found
+            errors.append(faults.invalid(f"{path}.matchLabelKeys[{index}]", key, text))
+    return errors
 
 
-def _label_keys_faults(
+def _match_label_keys_faults(
     path: str, keys: Sequence[str] | None, selector: LabelSelector | None
 ) -> list[FieldError]:
     """Validate `matchLabelKeys` or `mismatchLabelKeys`, which need a `selector` beside them."""
@@ -194,14 +200,14 @@ def _label_keys_faults(
     return [
         faults.invalid(f"{path}[{index}]", key, text)
         for index, key in enumerate(keys)
-        for text in names.qualified_errors(key)
+        for text in names.qualified_name_errors(key)
     ]
 
 
 def _topology_key_faults(path: str, key: str | None) -> list[FieldError]:
     if not key:
         return [faults.required(f"{path}.topologyKey", "can not be empty")]
-    return [faults.invalid(f"{path}.topologyKey", key, text) for text in names.qualified_errors(key)]
+    return [faults.invalid(f"{path}.topologyKey", key, text) for text in names.qualified_name_errors(key)]
 
 
 def _weight_faults(path: str, weight: int | None) -> list[FieldError]:

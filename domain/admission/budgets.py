@@ -29,7 +29,7 @@ def _spec_and_status_faults(budget: PodDisruptionBudget) -> list[FieldError]:
     for field, amount in (("minAvailable", spec.min_available), ("maxUnavailable", spec.max_unavailable)):
         if amount is not None:
             errors += _int_or_percent_faults(f"spec.{field}", amount)
-    errors += meta.selector_faults("spec.selector", spec.selector)
+    errors += meta.label_selector_faults("spec.selector", spec.selector)
     policy = spec.unhealthy_pod_eviction_policy
     if policy is not None and policy not in _EVICTION_POLICIES:
         errors.append(faults.not_supported("spec.unhealthyPodEvictionPolicy", policy, _EVICTION_POLICIES))

@@ -24,6 +24,7 @@ _UNNEEDED_FIELDS = re.compile(
 """Fields that admission requires, but reading does not. Dumps that were tidied up can lack them."""
 _MAX_CACHED_DIGESTS = 16_384
 _DUMMY_METADATA = {"name": "a", "namespace": "a", "uid": "a"}
+"""Valid metadata that replaces a manifest's own while the rest is checked."""
 _decode_parts = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 
 
@@ -46,7 +47,7 @@ class StoredManifestChecker:
         body = canonical_json(parts)
         digest = hashlib.sha256(body).digest()
         if digest not in self._checked:
-            _check_body(kind, msgspec.json.decode(body))
+            _check_without_metadata(kind, msgspec.json.decode(body))
             if len(self._checked) >= _MAX_CACHED_DIGESTS:
                 self._checked.clear()
             self._checked.add(digest)
@@ -63,8 +64,7 @@ def _check_metadata(kind: Kind, key: str, raw: msgspec.Raw | None) -> None:
     _check_depth_and_nulls({"metadata": metadata})
 
 
-def _check_body(kind: Kind, body: dict[str, Any]) -> None:
-    """Check a manifest without its metadata."""
+def _check_without_metadata(kind: Kind, body: dict[str, Any]) -> None:
     manifest = {**body, "metadata": _DUMMY_METADATA}
     if kind_of(manifest) is not kind:
         raise BadRequest(f"kind: Invalid value: {manifest['kind']!r}: must be {kind.name!r}")
@@ -77,28 +77,30 @@ def _check_body(kind: Kind, body: dict[str, Any]) -> None:
         if fault.reason == REQUIRED and not _UNNEEDED_FIELDS.fullmatch(fault.field):
             raise BadRequest(str(fault))
     _check_depth_and_nulls(manifest)
-    check_followers_field(kind, manifest)
+    validate_follower_pods_field(kind, manifest)
 
 
-class _Followers(msgspec.Struct, rename="camel"):
+class _FollowerPodsTerm(msgspec.Struct, rename="camel"):
     leader: str
     count: Annotated[int, msgspec.Meta(ge=0, le=MAX_FOLLOWERS)]
     topology_key: str = ""
     spec: dict[str, Any] | None = None
 
 
-def check_followers_field(kind: Kind, manifest: Mapping[str, Any]) -> None:
+def validate_follower_pods_field(kind: Kind, manifest: Mapping[str, Any]) -> None:
     """Raise BadRequest if ganger's own field for a group's follower Pods is malformed."""
     if kind not in (POD_GROUP, COMPOSITE_POD_GROUP) or FOLLOWERS not in (spec := manifest.get("spec") or {}):
         return
     try:
-        terms = msgspec.convert(spec[FOLLOWERS], list[_Followers])
+        terms = msgspec.convert(spec[FOLLOWERS], list[_FollowerPodsTerm])
     except msgspec.ValidationError as error:
         raise BadRequest(f"spec.{FOLLOWERS}: Invalid value: {error}") from error
     for number, term in enumerate(terms):
         try:
             if term.spec is not None:
-                _check_body(POD, {"apiVersion": POD.api_version, "kind": POD.name, "spec": term.spec})
+                _check_without_metadata(
+                    POD, {"apiVersion": POD.api_version, "kind": POD.name, "spec": term.spec}
+                )
         except BadRequest as error:
             raise BadRequest(f"spec.{FOLLOWERS}[{number}]: {error}") from error
 

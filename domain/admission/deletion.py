@@ -55,9 +55,9 @@ def delete(world: AdmissionView, kind: Kind, key: str, *, now: int, grace: int |
     seconds = _grace_seconds(kind, stored, grace)
     metadata = stored["metadata"]
     if metadata.get("deletionTimestamp") is not None:
-        return _shorten_grace_period(world, kind, key, stored, seconds)
-    left = _remaining_finalizers(world, kind, key, metadata.get("finalizers") or [])
-    if seconds == 0 and not left and not _has_children(world, kind, key):
+        return _handle_repeated_delete(world, kind, key, stored, seconds)
+    left = _without_unneeded_protection(world, kind, key, metadata.get("finalizers") or [])
+    if seconds == 0 and not left and not _is_composite_with_children(world, kind, key):
         return Removal(kind=kind, key=key, object=None)
     marked = _with_finalizers(stored, left)
     marked["metadata"]["deletionTimestamp"] = rfc3339(now + seconds * SECOND)
@@ -76,8 +76,8 @@ def finish_group_deletion(world: AdmissionView, kind: Kind, key: str) -> Removal
     if stored is None or stored["metadata"].get("deletionTimestamp") is None:
         return None
     finalizers = stored["metadata"].get("finalizers") or []
-    left = _remaining_finalizers(world, kind, key, finalizers)
-    if not left and not _has_children(world, kind, key):
+    left = _without_unneeded_protection(world, kind, key, finalizers)
+    if not left and not _is_composite_with_children(world, kind, key):
         return Removal(kind=kind, key=key, object=None)
     if left == finalizers:
         return None
@@ -89,15 +89,15 @@ def finish_pod_deletion(world: AdmissionView, key: str) -> Removal:
     return delete(world, POD, key, now=0, grace=0)
 
 
-def _shorten_grace_period(
+def _handle_repeated_delete(
     world: AdmissionView, kind: Kind, key: str, stored: Mapping[str, Any], seconds: int
 ) -> Removal:
     """Handle a repeated delete request, which can only shorten the grace period."""
     metadata = stored["metadata"]
     before = metadata.get("deletionGracePeriodSeconds") or 0
     finalizers = metadata.get("finalizers") or []
-    left = _remaining_finalizers(world, kind, key, finalizers)
-    if seconds == 0 and not left and not _has_children(world, kind, key):
+    left = _without_unneeded_protection(world, kind, key, finalizers)
+    if seconds == 0 and not left and not _is_composite_with_children(world, kind, key):
         return Removal(kind=kind, key=key, object=None)
     marked = _with_finalizers(stored, left)
     if seconds < before:
@@ -120,14 +120,16 @@ def _grace_seconds(kind: Kind, stored: Mapping[str, Any], requested: int | None)
     return seconds if seconds >= 0 else 1
 
 
-def _remaining_finalizers(world: AdmissionView, kind: Kind, key: str, finalizers: list[str]) -> list[str]:
+def _without_unneeded_protection(
+    world: AdmissionView, kind: Kind, key: str, finalizers: list[str]
+) -> list[str]:
     """Return `finalizers` without the protection of a PodGroup that has no active Pods."""
     if kind is not POD_GROUP or PROTECTION_FINALIZER not in finalizers or world.has_active_pods(key):
         return finalizers
     return [finalizer for finalizer in finalizers if finalizer != PROTECTION_FINALIZER]
 
 
-def _has_children(world: AdmissionView, kind: Kind, key: str) -> bool:
+def _is_composite_with_children(world: AdmissionView, kind: Kind, key: str) -> bool:
     return kind is COMPOSITE_POD_GROUP and world.has_child_groups(key)
 
 

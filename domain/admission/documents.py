@@ -25,10 +25,10 @@ MAX_JSON_VALUES: Final = 10_000_000
 """The most values in a JSON text, which need a gigabyte of memory: 30,000 Pods have as many."""
 
 MAX_YAML_VALUES: Final = 3_000_000
-"""The same for YAML, whose reader needs more memory for each value, and counts the keys."""
+"""The most values and keys in a YAML text, whose reader needs more memory for each than JSON's."""
 
 MAX_ALIAS_EXPANSION: Final = 10
-"""The most values that aliases may make of a byte of YAML. More can only come from aliases of aliases."""
+"""The most values that aliases may expand to, per byte of YAML. Only nested aliases exceed it."""
 
 MAX_ALIASED_CHARS: Final = 64 << 20
 """The most characters that the aliases of a YAML text may repeat."""
@@ -72,7 +72,7 @@ def _check_json_limits(content: bytes, source: str) -> None:
     if len(content) <= _CHUNK_BYTES:
         return
     values = depth = 0
-    for marks in _structural_characters(content):
+    for marks in _json_brackets_and_commas(content):
         values += sum(map(marks.count, b",[{"))  # each value follows one of these
         if values > MAX_JSON_VALUES:
             raise BadRequest(f"{source}: it has more than {MAX_JSON_VALUES:,} values: split it")
@@ -85,7 +85,7 @@ def _check_json_limits(content: bytes, source: str) -> None:
             return  # malformed, which the parser reports
 
 
-def _structural_characters(content: bytes) -> Iterator[bytes]:
+def _json_brackets_and_commas(content: bytes) -> Iterator[bytes]:
     """The brackets and commas of a JSON text that stand outside of its strings, in pieces."""
     in_string, backslash = 0, b""
     for start in range(0, len(content), _CHUNK_BYTES):
@@ -114,7 +114,7 @@ def _check_yaml_limits(content: bytes, source: str, most: int, parser: Any) -> N
 
 
 class _YamlLimitChecker:
-    """Counts the values of a text: `most` may be written, and aliases may make `most_unfolded` of them."""
+    """Checks the size of a YAML text: `most` values, of which `most_unfolded` come from aliases."""
 
     def __init__(self, most: int, most_unfolded: int) -> None:
         self._most = most
@@ -140,7 +140,7 @@ class _YamlLimitChecker:
                 opened.append((event.anchor, values, characters))
                 values += 1
                 if len(opened) > MAX_DEPTH:
-                    raise _limit_error(TOO_DEEP, event)
+                    raise _yaml_error_at_event(TOO_DEEP, event)
             elif kind in ends:
                 anchor, values_before, characters_before = opened.pop()
                 if anchor:
@@ -150,14 +150,14 @@ class _YamlLimitChecker:
                 values, aliased = values + more_values, aliased + more_values
                 characters, repeated = characters + more_characters, repeated + more_characters
                 if aliased > self._most_unfolded or repeated > MAX_ALIASED_CHARS or values > most:
-                    raise _limit_error("its aliases expand to too many values", event)
+                    raise _yaml_error_at_event("its aliases expand to too many values", event)
             elif kind is yaml.DocumentStartEvent:
                 self.documents += 1
             if values > most:
-                raise _limit_error(f"it has more than {most:,} values: use JSON, or split it", event)
+                raise _yaml_error_at_event(f"it has more than {most:,} values: use JSON, or split it", event)
 
 
-def _limit_error(problem: str, event: Any) -> yaml.MarkedYAMLError:
+def _yaml_error_at_event(problem: str, event: Any) -> yaml.MarkedYAMLError:
     return yaml.MarkedYAMLError(problem=problem, problem_mark=event.start_mark)
 
 
@@ -178,7 +178,7 @@ def malformed_yaml_error(source: str, index: int, mark: Any, problem: str) -> Ba
 
 
 class Document(msgspec.Struct, frozen=True, kw_only=True):
-    """One object, and its place: the `index`-th document of `source`, from 1, at `line`."""
+    """One parsed manifest and its location: the `index`-th document (from 1) of `source`, at `line`."""
 
     value: dict[str, Any]
     source: str
@@ -194,23 +194,23 @@ class _Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[mi
     """The fast loader, if libyaml is installed. Only its parser and resolver are used."""
 
 
-def _add_resolver(tag: str, pattern: str, first: str) -> None:
+def _add_yaml_tag_resolver(tag: str, pattern: str, first: str) -> None:
     _Loader.add_implicit_resolver(tag, re.compile(pattern), list(first))
 
 
 _Loader.yaml_implicit_resolvers = {}
-_add_resolver(
+_add_yaml_tag_resolver(
     "bool",
     r"^(?:yes|Yes|YES|no|No|NO|true|True|TRUE|false|False|FALSE|on|On|ON|off|Off|OFF)$",
     "yYnNtTfFoO",
 )
-_add_resolver("letter", r"^[yYnN]$", "yYnN")
-_add_resolver("null", r"^(?:~|null|Null|NULL|)$", "~nN")
+_add_yaml_tag_resolver("letter", r"^[yYnN]$", "yYnN")
+_add_yaml_tag_resolver("null", r"^(?:~|null|Null|NULL|)$", "~nN")
 _Loader.yaml_implicit_resolvers[""] = [("null", re.compile(r"^$"))]
-_add_resolver("int", f"^(?:{_INTEGER.pattern})$", "-+0123456789")
-_add_resolver("float", f"^(?:{_FRACTION.pattern})$", "-+.0123456789")
-_add_resolver("float", r"^[-+]?\.(?:inf|Inf|INF|nan|NaN|NAN)$", "-+.")
-_add_resolver("merge", r"^<<$", "<")
+_add_yaml_tag_resolver("int", f"^(?:{_INTEGER.pattern})$", "-+0123456789")
+_add_yaml_tag_resolver("float", f"^(?:{_FRACTION.pattern})$", "-+.0123456789")
+_add_yaml_tag_resolver("float", r"^[-+]?\.(?:inf|Inf|INF|nan|NaN|NAN)$", "-+.")
+_add_yaml_tag_resolver("merge", r"^<<$", "<")
 
 
 def read_documents(
@@ -229,11 +229,11 @@ def read_documents(
         except _NotJson:
             pass  # it may be a flow mapping of YAML, whose reader reports any error
         else:
-            return list(_flatten_lists(value, source, 1, 1))
+            return list(_expand_list_objects(value, source, 1, 1))
     documents: list[Document] = []
     _check_yaml_limits(content, source, most_of_yaml, _Loader)
     for index, line, value in _read_yaml(_decode_utf8(content, source), source, letters_are_text):
-        documents += _flatten_lists(value, source, index, line)
+        documents += _expand_list_objects(value, source, index, line)
     return documents
 
 
@@ -245,7 +245,7 @@ def parse_json_value(text: str | bytes, source: str) -> Any:
         raise BadRequest(f"{source}: {error.__cause__ or TOO_DEEP}") from error
 
 
-def needs_quotes(text: str) -> bool:
+def needs_yaml_quotes(text: str) -> bool:
     """Whether `text` without quotes may be read as something else than a string."""
     return any(form.match(text) for _, form in _Loader.yaml_implicit_resolvers.get(text[:1], ()))
 
@@ -267,18 +267,18 @@ def _decode_utf8(text: bytes, source: str) -> str:
         raise BadRequest(f"{source}, line {line}, column {column}: not UTF-8") from error
 
 
-def _flatten_lists(value: Any, source: str, index: int, line: int) -> Iterator[Document]:
+def _expand_list_objects(value: Any, source: str, index: int, line: int) -> Iterator[Document]:
     if not isinstance(value, dict):
         raise BadRequest(f"{source}, document {index}, line {line}: must be an object with fields")
     items = value.get("items")
     if str(value.get("kind", "")).endswith(_LIST_SUFFIX) and isinstance(items, list):
         for item in items:
-            yield from _flatten_lists(_with_list_kind(value, item), source, index, line)
+            yield from _expand_list_objects(_inherit_kind_from_list(value, item), source, index, line)
     else:
         yield Document(value=value, source=source, index=index, line=line)
 
 
-def _with_list_kind(listed: dict[str, Any], item: Any) -> Any:
+def _inherit_kind_from_list(listed: dict[str, Any], item: Any) -> Any:
     """An item of a typed list such as `PodList`, with the kind of the list if it has none."""
     kind = str(listed["kind"]).removesuffix(_LIST_SUFFIX)
     if not kind or not isinstance(item, dict):
@@ -335,7 +335,7 @@ def _reject_nan_and_infinity(name: str) -> Any:
 
 
 def _read_yaml(text: str, source: str, letters_are_text: bool) -> Iterator[tuple[int, int, Any]]:
-    """The documents that are not empty, with their number and first line, both from 1."""
+    """Yield the number, first line (both from 1) and value of each YAML document that is not empty."""
     loader = None
     index = 0
     try:
@@ -413,7 +413,7 @@ class _YamlConverter:
         if tag in ("bool", "letter"):
             return text[:1] in "yYtT" or text.lower() == "on"
         is_untagged_number = node.tag in ("int", "float")
-        if is_untagged_number and len(text) <= _MAX_DIGITS and _only_looks_numeric(text):
+        if is_untagged_number and len(text) <= _MAX_DIGITS and _is_invalid_go_number(text):
             return text
         try:
             if tag == "int":
@@ -428,7 +428,7 @@ class _YamlConverter:
         return malformed_yaml_error(self._source, self._index, node.start_mark, problem)
 
 
-def _only_looks_numeric(text: str) -> bool:
+def _is_invalid_go_number(text: str) -> bool:
     """Return True if Go cannot parse `text` as a number: it exceeds 64 bits, or has no digits."""
     plain = text.replace("_", "").lstrip("+-")
     if plain.startswith(("0b", "0o", "0x")):

@@ -48,11 +48,11 @@ def converter_to_utf8(beginning: bytes) -> Callable[[bytes, bool], bytes] | None
     return None
 
 
-def _mark_invalid_bytes(error: UnicodeError) -> tuple[str, int]:
-    """The character that `surrogateescape` encodes as 0xff, a byte that UTF-8 never has."""
+def _replace_undecodable_bytes(error: UnicodeError) -> tuple[str, int]:
+    """A codec error handler that turns undecodable bytes into 0xff, which is invalid in UTF-8."""
     if not isinstance(error, UnicodeDecodeError):
         raise error
     return "\udcff", error.end
 
 
-codecs.register_error(_KEEP_INVALID, _mark_invalid_bytes)
+codecs.register_error(_KEEP_INVALID, _replace_undecodable_bytes)

@@ -11,7 +11,7 @@ from ganger.domain.errors import FieldError, Forbidden, Invalid
 from ganger.domain.kube.kinds import Kind
 
 MAX_ERRORS: Final = 1000
-"""The most errors in one refusal."""
+"""The most field errors that one Invalid error lists."""
 
 MUST_BE_IMMUTABLE = "field is immutable"
 
@@ -20,7 +20,7 @@ REQUIRED = "FieldValueRequired"
 
 
 def required(path: str, detail: str = "") -> FieldError:
-    return FieldError(REQUIRED, _join_detail("Required value", detail), path)
+    return FieldError(REQUIRED, _append_optional_detail("Required value", detail), path)
 
 
 def invalid(path: str, value: Any, detail: str) -> FieldError:
@@ -70,29 +70,29 @@ def below_minimum(path: str, value: Any, least: int) -> FieldError:
     return invalid(path, value, f"must be greater than or equal to {least}")
 
 
-def exactly_one_faults(path: str, given: Sequence[str], members: Sequence[str]) -> list[FieldError]:
-    """The error if not exactly one of `members` is set; `given` are those that are set."""
+def exactly_one_faults(path: str, set_members: Sequence[str], members: Sequence[str]) -> list[FieldError]:
+    """Return an error unless exactly one of the fields `members` is set."""
     names = ", ".join(f"`{member}`" for member in members)
-    if not given:
+    if not set_members:
         return [invalid(path, "", f"must specify one of: {names}")]
-    if len(given) > 1:
-        return [invalid(path, f"{{{', '.join(given)}}}", f"must specify exactly one of: {names}")]
+    if len(set_members) > 1:
+        return [invalid(path, f"{{{', '.join(set_members)}}}", f"must specify exactly one of: {names}")]
     return []
 
 
 def invalid_object_error(kind: Kind, name: str, faults: Sequence[FieldError]) -> Invalid:
-    """The refusal with all `faults`, or the first `MAX_ERRORS` of them; there is at least one."""
+    """Return the Invalid error that lists `faults` (at least one), up to `MAX_ERRORS` of them."""
     if len(faults) > MAX_ERRORS:
         left_out = f"this and {len(faults) - MAX_ERRORS - 1:,} more errors are not listed"
         faults = [
             *faults[:MAX_ERRORS],
             FieldError(faults[MAX_ERRORS].reason, left_out, faults[MAX_ERRORS].field),
         ]
-    text = f'{kind.qualified_name} "{name}" is invalid: {format_list(faults)}'
+    text = f'{kind.qualified_name} "{name}" is invalid: {format_error_list(faults)}'
     return Invalid(text, name=name, group=kind.group, kind=kind.name, causes=faults)
 
 
-def format_list(faults: Sequence[FieldError]) -> str:
+def format_error_list(faults: Sequence[FieldError]) -> str:
     """The texts of `faults`, in brackets if there are several."""
     texts = [str(fault) for fault in faults]
     return texts[0] if len(texts) == 1 else f"[{', '.join(texts)}]"
@@ -113,5 +113,5 @@ def _escape_json(text: str) -> str:
     return json.dumps(text, ensure_ascii=False)[1:-1]
 
 
-def _join_detail(head: str, detail: str) -> str:
+def _append_optional_detail(head: str, detail: str) -> str:
     return f"{head}: {detail}" if detail else head

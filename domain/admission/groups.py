@@ -65,7 +65,6 @@ def add_protection_finalizer(group: PodGroup) -> None:
 
 
 def group_faults(group: PodGroup) -> list[FieldError]:
-    """All errors in a new PodGroup."""
     spec = group.ensured_spec
     errors = meta.meta_faults(POD_GROUP, group.meta)
     if spec.parent_composite_pod_group_name is not None and spec.workload_ref is None:
@@ -74,14 +73,13 @@ def group_faults(group: PodGroup) -> list[FieldError]:
     errors += _parent_name_faults(spec.parent_composite_pod_group_name)
     if spec.workload_ref is not None:
         errors += _workload_ref_faults("spec.workloadRef", spec.workload_ref)
-    errors += policy_faults("spec.schedulingPolicy", spec.scheduling_policy)
-    errors += constraints_faults("spec.schedulingConstraints", spec.scheduling_constraints)
+    errors += scheduling_policy_faults("spec.schedulingPolicy", spec.scheduling_policy)
+    errors += topology_constraint_faults("spec.schedulingConstraints", spec.scheduling_constraints)
     errors += resource_claim_faults("spec.resourceClaims", spec.resource_claims)
-    return errors + _disruption_priority_faults(spec)
+    return errors + _disruption_and_priority_faults(spec)
 
 
 def composite_faults(group: CompositePodGroup) -> list[FieldError]:
-    """All errors in a new CompositePodGroup."""
     spec = group.ensured_spec
     errors = meta.meta_faults(COMPOSITE_POD_GROUP, group.meta)
     errors += _parent_name_faults(spec.parent_composite_pod_group_name)
@@ -89,9 +87,9 @@ def composite_faults(group: CompositePodGroup) -> list[FieldError]:
         errors.append(faults.required("spec.workloadRef"))
     else:
         errors += _workload_ref_faults("spec.workloadRef", spec.workload_ref)
-    errors += policy_faults("spec.schedulingPolicy", spec.scheduling_policy)
-    errors += constraints_faults("spec.schedulingConstraints", spec.scheduling_constraints)
-    return errors + _disruption_priority_faults(spec)
+    errors += scheduling_policy_faults("spec.schedulingPolicy", spec.scheduling_policy)
+    errors += topology_constraint_faults("spec.schedulingConstraints", spec.scheduling_constraints)
+    return errors + _disruption_and_priority_faults(spec)
 
 
 def group_update_faults(group: PodGroup, old: PodGroup) -> list[FieldError]:
@@ -121,7 +119,7 @@ def immutable_faults(path: str, new: Any, old: Any, fields: Sequence[str]) -> li
     ]
 
 
-def policy_faults(path: str, policy: Policy | None) -> list[FieldError]:
+def scheduling_policy_faults(path: str, policy: Policy | None) -> list[FieldError]:
     """The errors in a scheduling policy: exactly one must be set, and a gang needs its minimum."""
     gang = None if policy is None else policy.gang
     found = _basic_or_gang_faults(path, policy)
@@ -148,21 +146,22 @@ def policy_update_faults(path: str, policy: Policy | None, old: Policy | None) -
     return errors
 
 
-def constraints_faults(path: str, constraints: Constraints | None) -> list[FieldError]:
+def topology_constraint_faults(path: str, constraints: Constraints | None) -> list[FieldError]:
     """The errors in topology constraints: at most one is allowed, and its key must be a label key."""
     topology = (None if constraints is None else constraints.topology) or []
     if len(topology) > _MAX_CONSTRAINTS:
         return [faults.too_many(f"{path}.topology", len(topology), _MAX_CONSTRAINTS)]
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for index, constraint in enumerate(topology):
         at = f"{path}.topology[{index}].key"
         if not constraint.key:
-            found.append(faults.required(at))
+            errors.append(faults.required(at))
         else:
-            found += [
-                faults.invalid(at, constraint.key, text) for text in names.qualified_errors(constraint.key)
+            errors += [
+                faults.invalid(at, constraint.key, text)
+                for text in names.qualified_name_errors(constraint.key)
             ]
-    return found
+    return errors
 
 
 def resource_claim_faults(path: str, claims: Sequence[PodGroupResourceClaim] | None) -> list[FieldError]:
@@ -177,7 +176,7 @@ def resource_claim_faults(path: str, claims: Sequence[PodGroupResourceClaim] | N
         }
         given = [name for name, value in sources.items() if value is not None]
         errors += faults.exactly_one_faults(at, given, tuple(sources))
-        errors += name_faults(f"{at}.name", claim.name)
+        errors += required_dns_label_faults(f"{at}.name", claim.name)
         for name, value in sources.items():
             if value is not None:
                 errors += [
@@ -187,16 +186,16 @@ def resource_claim_faults(path: str, claims: Sequence[PodGroupResourceClaim] | N
 
 
 def duplicate_name_faults(path: str, items: Sequence[Named]) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     seen: set[str | None] = set()
     for index, item in enumerate(items):
         if item.name in seen:
-            found.append(faults.duplicate(f"{path}[{index}]", item.dump()))
+            errors.append(faults.duplicate(f"{path}[{index}]", item.dump()))
         seen.add(item.name)
-    return found
+    return errors
 
 
-def disruption_faults(path: str, mode: DisruptionMode | None) -> list[FieldError]:
+def disruption_mode_faults(path: str, mode: DisruptionMode | None) -> list[FieldError]:
     """The errors in a disruption mode: exactly one must be set."""
     if mode is None:
         return []
@@ -208,7 +207,6 @@ def disruption_faults(path: str, mode: DisruptionMode | None) -> list[FieldError
 def priority_faults(
     path: str, class_name: str | None, priority: int | None, policy: str | None
 ) -> list[FieldError]:
-    """The errors in the priority fields below `path`."""
     errors: list[FieldError] = []
     if class_name:
         at = f"{path}.priorityClassName"
@@ -221,15 +219,14 @@ def priority_faults(
     return errors
 
 
-def name_faults(path: str, name: str | None) -> list[FieldError]:
-    """The errors in a required name that must be a DNS label."""
+def required_dns_label_faults(path: str, name: str | None) -> list[FieldError]:
     if not name:
         return [faults.required(path)]
     return [faults.invalid(path, name, text) for text in names.dns_label_errors(name)]
 
 
-def _disruption_priority_faults(spec: PodGroupSpec | CompositePodGroupSpec) -> list[FieldError]:
-    found = disruption_faults("spec.disruptionMode", spec.disruption_mode)
+def _disruption_and_priority_faults(spec: PodGroupSpec | CompositePodGroupSpec) -> list[FieldError]:
+    found = disruption_mode_faults("spec.disruptionMode", spec.disruption_mode)
     return found + priority_faults("spec", spec.priority_class_name, spec.priority, spec.preemption_policy)
 
 
@@ -241,16 +238,16 @@ def _parent_name_faults(parent: str | None) -> list[FieldError]:
 
 
 def _workload_ref_faults(path: str, reference: WorkloadReference) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     workload = reference.workload_name
     if not workload:
-        found.append(faults.required(f"{path}.workloadName"))
+        errors.append(faults.required(f"{path}.workloadName"))
     else:
-        found += [
+        errors += [
             faults.invalid(f"{path}.workloadName", workload, text)
             for text in names.subdomain_errors(workload)
         ]
-    return found + name_faults(f"{path}.templateName", reference.template_name)
+    return errors + required_dns_label_faults(f"{path}.templateName", reference.template_name)
 
 
 def _basic_or_gang_faults(path: str, policy: Policy | None) -> list[FieldError]:

@@ -15,7 +15,7 @@ ValueTest = Callable[[str | None], bool]
 
 
 class SelectorRequirement(msgspec.Struct, frozen=True):
-    """`key` is a label or a field path. `test` gets its value, None if there is none.
+    """One condition of a selector. `test` gets the value of the label or field `key`, or None.
 
     `only` is the only value that passes, None if there are more or it is unknown.
     """
@@ -41,7 +41,7 @@ def matches_labels(selector: LabelSelector, labels: Labels) -> bool:
     return all(requirement.test(labels.get(requirement.key)) for requirement in selector)
 
 
-def membership_test(values: frozenset[str], wanted: bool) -> ValueTest:
+def make_in_set_predicate(values: frozenset[str], wanted: bool) -> ValueTest:
     """Return the test for `=` and `in` (`wanted`), or for `!=` and `notin`, which a missing label passes."""
     return lambda value: (value in values) == wanted
 
@@ -57,14 +57,14 @@ def _parse_requirement(part: str) -> SelectorRequirement:
         values = [value.strip() for value in match["values"].split(",")]
         _validate_key_and_values(match["key"], values)
         return SelectorRequirement(
-            match["key"], membership_test(frozenset(values), match["operator"] == "in")
+            match["key"], make_in_set_predicate(frozenset(values), match["operator"] == "in")
         )
     if match := _COMPARISON.fullmatch(part):
         key, operator, value = match["key"], match["operator"], match["value"]
         _validate_key_and_values(key, [value])
         if operator in "<>":
-            return SelectorRequirement(key, _comparison_test(operator, value))
-        return SelectorRequirement(key, membership_test(frozenset([value]), operator != "!="))
+            return SelectorRequirement(key, _make_gt_lt_predicate(operator, value))
+        return SelectorRequirement(key, make_in_set_predicate(frozenset([value]), operator != "!="))
     if match := _EXISTENCE.fullmatch(part):
         _validate_key_and_values(match["key"], [])
         absent = bool(match["absent"])
@@ -73,21 +73,21 @@ def _parse_requirement(part: str) -> SelectorRequirement:
 
 
 def _validate_key_and_values(key: str, values: list[str]) -> None:
-    for fault in names.qualified_errors(key):
+    for fault in names.qualified_name_errors(key):
         raise ValueError(f"key {key!r}: {fault}")
     for value in values:
         for fault in names.label_value_errors(value):
             raise ValueError(f"value {value!r}: {fault}")
 
 
-def _comparison_test(operator: str, bound: str) -> ValueTest:
+def _make_gt_lt_predicate(operator: str, bound: str) -> ValueTest:
     if not re.fullmatch(r"-?\d+", bound):
         raise ValueError("for 'Gt', 'Lt' operators, the value must be an integer")
     limit = int(bound)
 
-    def compares_to_limit(value: str | None) -> bool:
+    def is_beyond_limit(value: str | None) -> bool:
         if value is None or not re.fullmatch(r"-?\d+", value):
             return False
         return int(value) > limit if operator == ">" else int(value) < limit
 
-    return compares_to_limit
+    return is_beyond_limit

@@ -66,7 +66,7 @@ def label_value_errors(value: str) -> tuple[str, ...]:
 
 
 @lru_cache(maxsize=_CACHE_SIZE)
-def qualified_errors(value: str) -> tuple[str, ...]:
+def qualified_name_errors(value: str) -> tuple[str, ...]:
     """Validate a qualified name, such as a label key: a name, optionally after a domain and a slash."""
     prefix, slash, name = value.rpartition("/")
     if "/" in prefix:
@@ -92,25 +92,25 @@ def path_segment_errors(value: str) -> tuple[str, ...]:
     return tuple(f"may not contain '{mark}'" for mark in "/%" if mark in value)
 
 
-def labels_faults(path: str, given: Mapping[str, str] | None) -> list[FieldError]:
+def labels_faults(path: str, labels: Mapping[str, str] | None) -> list[FieldError]:
     """The errors in labels, or in a node selector, at `path`."""
     found = []
-    for key, value in sorted((given or {}).items()):
-        found += [faults.invalid(path, key, text) for text in qualified_errors(key)]
+    for key, value in sorted((labels or {}).items()):
+        found += [faults.invalid(path, key, text) for text in qualified_name_errors(key)]
         found += [faults.invalid(path, value, text) for text in label_value_errors(value)]
     return found
 
 
-def annotations_faults(path: str, given: Mapping[str, str] | None) -> list[FieldError]:
+def annotations_faults(path: str, annotations: Mapping[str, str] | None) -> list[FieldError]:
     """The errors in annotations. Keys are checked in lower case, and the total size is limited."""
-    found = []
+    errors = []
     size = 0
-    for key, value in sorted((given or {}).items()):
-        found += [faults.invalid(path, key, text) for text in qualified_errors(key.lower())]
+    for key, value in sorted((annotations or {}).items()):
+        errors += [faults.invalid(path, key, text) for text in qualified_name_errors(key.lower())]
         size += len(key.encode()) + len(value.encode())
     if size > _MAX_ANNOTATIONS:
-        found.append(faults.too_long(path, _MAX_ANNOTATIONS))
-    return found
+        errors.append(faults.too_long(path, _MAX_ANNOTATIONS))
+    return errors
 
 
 def _length_and_regex_errors(value: str, pattern: str, text: str, longest: int) -> tuple[str, ...]:

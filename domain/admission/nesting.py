@@ -7,7 +7,6 @@ MAX_DEPTH: Final = 100
 
 
 def is_too_deep(value: Any) -> bool:
-    """Whether `value` is nested more deeply than a manifest may be."""
     return _is_deeper_than(MAX_DEPTH, value)
 
 

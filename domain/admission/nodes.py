@@ -39,6 +39,6 @@ def _taint_and_resource_faults(node: Node) -> list[FieldError]:
     # The API server reports taints below metadata, since they once were an annotation.
     found = taint_faults("metadata.taints", (node.spec.taints if node.spec else None) or ())
     if node.status is not None:
-        found += resources.node_amount_faults("status.capacity", node.status.capacity)
-        found += resources.node_amount_faults("status.allocatable", node.status.allocatable)
+        found += resources.node_quantity_faults("status.capacity", node.status.capacity)
+        found += resources.node_quantity_faults("status.allocatable", node.status.allocatable)
     return found

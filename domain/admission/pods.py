@@ -31,7 +31,7 @@ from ganger.domain.admission.claims.checks import (
     required_name_faults,
 )
 from ganger.domain.admission.claims.volume_claims import claim_spec_faults
-from ganger.domain.admission.claims.volumes import source_faults, volume_sources_of
+from ganger.domain.admission.claims.volumes import volume_source_faults, volume_sources_of
 from ganger.domain.admission.taints import toleration_faults
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.alpha_groups import WorkloadRef
@@ -74,7 +74,7 @@ def set_defaults(pod: Pod) -> None:
                 port.protocol = "TCP"
             if spec.host_network and port.host_port is None:
                 port.host_port = port.container_port
-    _default_pod_requests(spec)
+    _default_pod_level_requests(spec)
     if (named := spec.workload_ref) is not None and spec.scheduling_group is None:
         reference = WorkloadRef(named.name or "", named.pod_group or "", named.pod_group_replica_key or "")
         spec.scheduling_group = PodSchedulingGroup(pod_group_name=reference.group_name)
@@ -85,15 +85,14 @@ def set_defaults(pod: Pod) -> None:
 
 
 def pod_faults(pod: Pod) -> list[FieldError]:
-    """All errors in a new Pod."""
     spec = pod.ensured_spec
-    found = meta.meta_faults(POD, pod.meta)
-    found += _spec_faults(spec)
+    errors = meta.meta_faults(POD, pod.meta)
+    errors += _spec_faults(spec)
     if spec.node_name and spec.scheduling_gates:
-        found.append(
+        errors.append(
             faults.forbidden("spec.nodeName", "cannot be set until all schedulingGates have been cleared")
         )
-    return found + (_workload_ref_faults(spec) or _scheduling_group_faults(spec))
+    return errors + (_workload_ref_faults(spec) or _scheduling_group_faults(spec))
 
 
 def _all_containers(spec: PodSpec) -> list[Container]:
@@ -109,14 +108,17 @@ def containers_with_paths(spec: PodSpec) -> list[tuple[str, Container]]:
 
 def _default_requests_to_limits(required: ResourceRequirements | None) -> None:
     if required is not None and required.limits:
-        required.requests = {**_requestable_limits(required.limits), **(required.requests or {})} or None
+        required.requests = {
+            **_without_limit_only_resources(required.limits),
+            **(required.requests or {}),
+        } or None
 
 
-def _requestable_limits(limits: dict[str, str]) -> dict[str, str]:
+def _without_limit_only_resources(limits: dict[str, str]) -> dict[str, str]:
     return {name: amount for name, amount in limits.items() if name not in resources.LIMIT_ONLY_RESOURCES}
 
 
-def _default_pod_requests(spec: PodSpec) -> None:
+def _default_pod_level_requests(spec: PodSpec) -> None:
     """Default Pod-level requests to their limits, except for resources that containers request."""
     if spec.resources is None or not spec.resources.limits:
         return
@@ -128,7 +130,7 @@ def _default_pod_requests(spec: PodSpec) -> None:
     }
     defaults = {
         name: amount
-        for name, amount in _requestable_limits(spec.resources.limits).items()
+        for name, amount in _without_limit_only_resources(spec.resources.limits).items()
         if name not in requested
     }
     if defaults or spec.resources.requests:
@@ -136,7 +138,7 @@ def _default_pod_requests(spec: PodSpec) -> None:
 
 
 def _spec_faults(spec: PodSpec) -> list[FieldError]:
-    errors = [*_pod_volume_faults(spec), *_pod_claim_faults(spec), *_containers_faults(spec)]
+    errors = [*_pod_volume_faults(spec), *_pod_resource_claim_faults(spec), *_containers_faults(spec)]
     if spec.resources is not None:
         errors += resources.pod_level_faults("spec.resources", spec.resources)
     if spec.restart_policy not in _RESTART_POLICIES:
@@ -239,15 +241,15 @@ def _port_faults(path: str, port: ContainerPort, *, host_network: bool) -> list[
 
 
 def _scheduling_gate_faults(spec: PodSpec) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     seen: set[str] = set()
     for index, gate in enumerate(spec.scheduling_gates or ()):
         path, name = f"spec.schedulingGates[{index}]", gate.name or ""
-        found += [faults.invalid(path, name, text) for text in names.qualified_errors(name)]
+        errors += [faults.invalid(path, name, text) for text in names.qualified_name_errors(name)]
         if name in seen:
-            found.append(faults.duplicate(path, name))
+            errors.append(faults.duplicate(path, name))
         seen.add(name)
-    return found
+    return errors
 
 
 def _workload_ref_faults(spec: PodSpec) -> list[FieldError]:
@@ -281,7 +283,7 @@ def _scheduling_group_faults(spec: PodSpec) -> list[FieldError]:
 
 
 def pod_update_faults(pod: Pod, old: Pod) -> list[FieldError]:
-    """All errors in an update of the Pod `old` to `pod`, which is complete."""
+    """Validate an update of the Pod `old` to `pod`, whose defaults are already set."""
     new, before = pod.ensured_spec, old.ensured_spec
     errors = meta.meta_update_faults(pod.meta, old.meta)
     errors += _added_gate_faults(new, before)
@@ -296,20 +298,20 @@ def pod_update_faults(pod: Pod, old: Pod) -> list[FieldError]:
     errors += _deadline_update_faults(new.active_deadline_seconds, before.active_deadline_seconds)
     errors += _toleration_update_faults(new.tolerations or [], before.tolerations or [])
     errors += _node_selector_update_faults(new, before)
-    if _immutable_fields(new, before) != _immutable_fields(before, before):
+    if _immutable_spec_values(new, before) != _immutable_spec_values(before, before):
         errors.append(faults.forbidden("spec", IMMUTABLE_SPEC_MESSAGE))
     return errors
 
 
 def _added_gate_faults(new: PodSpec, old: PodSpec) -> list[FieldError]:
-    known = {gate.name for gate in old.scheduling_gates or ()}
+    old_gates = {gate.name for gate in old.scheduling_gates or ()}
     return [
         faults.forbidden(
             f"spec.schedulingGates[{index}].name",
             f"only deletion is allowed, but found new scheduling gate '{gate.name or ''}'",
         )
         for index, gate in enumerate(new.scheduling_gates or ())
-        if gate.name not in known
+        if gate.name not in old_gates
     ]
 
 
@@ -328,20 +330,20 @@ def _deadline_update_faults(new: int | None, old: int | None) -> list[FieldError
 
 def _toleration_update_faults(new: Sequence[Toleration], old: Sequence[Toleration]) -> list[FieldError]:
     """Check that tolerations are only added, or changed in their seconds."""
-    found: list[FieldError] = []
-    kept = [_toleration_identity(toleration) for toleration in new]
-    if any(_toleration_identity(toleration) not in kept for toleration in old):
-        found.append(
+    errors: list[FieldError] = []
+    kept = [_toleration_key_without_seconds(toleration) for toleration in new]
+    if any(_toleration_key_without_seconds(toleration) not in kept for toleration in old):
+        errors.append(
             faults.forbidden(
                 "spec.tolerations", "existing toleration can not be modified except its tolerationSeconds"
             )
         )
     for index, toleration in enumerate(new):
-        found += toleration_faults(f"spec.tolerations[{index}]", toleration)
-    return found
+        errors += toleration_faults(f"spec.tolerations[{index}]", toleration)
+    return errors
 
 
-def _toleration_identity(toleration: Toleration) -> tuple[str, str, str, str]:
+def _toleration_key_without_seconds(toleration: Toleration) -> tuple[str, str, str, str]:
     return (
         toleration.key or "",
         toleration.operator or "Equal",
@@ -361,7 +363,7 @@ def _node_selector_update_faults(new: PodSpec, old: PodSpec) -> list[FieldError]
     return [faults.invalid("spec.nodeSelector", added, text)]
 
 
-def _immutable_fields(spec: PodSpec, old: PodSpec) -> dict[str, Any]:
+def _immutable_spec_values(spec: PodSpec, old: PodSpec) -> dict[str, Any]:
     """The part of `spec` that no update of `old` may change, as plain data."""
     fixed = spec.dump(unknown=False)
     for name in ("activeDeadlineSeconds", "tolerations", "schedulingGates"):
@@ -391,7 +393,7 @@ def _pod_volume_faults(spec: PodSpec) -> Faults:
     if not spec.volumes:
         return
     for at, volume in items_with_paths("spec.volumes", spec.volumes):
-        yield from source_faults(at, volume_sources_of(volume, VolumeSource))
+        yield from volume_source_faults(at, volume_sources_of(volume, VolumeSource))
         if volume.ephemeral is not None and (template := volume.ephemeral.volume_claim_template) is not None:
             claim = template.spec or PersistentVolumeClaimSpec()
             yield from claim_spec_faults(f"{at}.ephemeral.volumeClaimTemplate.spec", claim)
@@ -399,7 +401,7 @@ def _pod_volume_faults(spec: PodSpec) -> Faults:
     yield from duplicate_faults("spec.volumes", [volume.name for volume in spec.volumes], ".name")
 
 
-def _pod_claim_faults(spec: PodSpec) -> Faults:
+def _pod_resource_claim_faults(spec: PodSpec) -> Faults:
     if not spec.resource_claims:
         return
     for at, claim in items_with_paths("spec.resourceClaims", spec.resource_claims):

@@ -32,8 +32,6 @@ Classes = Mapping[str, PriorityClassFacts]
 
 
 class PriorityFields(Protocol):
-    """The priority fields of the spec of a Pod or group."""
-
     priority_class_name: str | None
     priority: int | None
     preemption_policy: str | None
@@ -45,7 +43,7 @@ def resolve_priority(kind: Kind, name: str, spec: PriorityFields, classes: Class
     Unlike in Kubernetes 1.37, a group need not repeat the policy `Never` of its class.
     """
     if not spec.priority_class_name:
-        spec.priority_class_name = default_priority_class(classes)
+        spec.priority_class_name = default_priority_class_name(classes)
     facts = NO_CLASS
     if spec.priority_class_name is not None:
         known = classes.get(spec.priority_class_name) or SYSTEM_CLASSES.get(spec.priority_class_name)
@@ -56,7 +54,7 @@ def resolve_priority(kind: Kind, name: str, spec: PriorityFields, classes: Class
     if spec.priority is not None and spec.priority != facts.value:
         raise forbidden_error(kind, name, _priority_mismatch_text(kind, spec.priority, facts.value))
     if spec.preemption_policy and spec.preemption_policy != facts.preemption_policy:
-        text = _policy_mismatch_text(kind, spec.preemption_policy, facts.preemption_policy)
+        text = _preemption_policy_error_text(kind, spec.preemption_policy, facts.preemption_policy)
         raise forbidden_error(kind, name, text)
     spec.priority, spec.preemption_policy = facts.value, facts.preemption_policy
 
@@ -79,7 +77,7 @@ def preserve_priority(spec: PriorityFields, old: PriorityFields, classes: Classe
         spec.preemption_policy = old.preemption_policy
 
 
-def default_priority_class(classes: Classes) -> str | None:
+def default_priority_class_name(classes: Classes) -> str | None:
     """The global default class, None if there is none. Of several, the one with the lowest priority."""
     defaults = [(facts.value, name) for name, facts in classes.items() if facts.global_default]
     return min(defaults)[1] if defaults else None
@@ -97,7 +95,7 @@ def _priority_mismatch_text(kind: Kind, given: int, computed: int) -> str:
     )
 
 
-def _policy_mismatch_text(kind: Kind, given: str, computed: str) -> str:
+def _preemption_policy_error_text(kind: Kind, given: str, computed: str) -> str:
     spec = "pod spec" if kind is POD else "pod group spec"
     return (
         f"the string value of PreemptionPolicy ({given}) must not be provided in {spec}; "

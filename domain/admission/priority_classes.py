@@ -11,7 +11,7 @@ from ganger.domain.admission.priority import (
     HIGHEST_USER_DEFINABLE,
     SYSTEM_CLASSES,
     Classes,
-    default_priority_class,
+    default_priority_class_name,
 )
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.kinds import PRIORITY_CLASS
@@ -21,25 +21,22 @@ _SYSTEM_PREFIX = "system-"
 
 
 def set_defaults(priority_class: PriorityClass) -> None:
-    """Set the defaults of the API server."""
     priority_class.value = priority_class.value or 0
     priority_class.preemption_policy = priority_class.preemption_policy or PREEMPT_LOWER
 
 
-def check_single_default(name: str, priority_class: PriorityClass, classes: Classes) -> None:
-    """Raises Forbidden if this would be a second global default."""
-    default = default_priority_class(classes)
+def reject_second_global_default(name: str, priority_class: PriorityClass, classes: Classes) -> None:
+    default = default_priority_class_name(classes)
     if priority_class.global_default and default is not None and default != name:
         text = f"PriorityClass {default} is already marked as default. Only one default can exist"
         raise faults.forbidden_error(PRIORITY_CLASS, name, text)
 
 
 def class_faults(priority_class: PriorityClass) -> list[FieldError]:
-    """All errors in a new PriorityClass."""
     errors = meta.meta_faults(PRIORITY_CLASS, priority_class.meta)
     name, value = priority_class.meta.name or "", priority_class.value or 0
     if name.startswith(_SYSTEM_PREFIX):
-        wrong = _system_class_mismatch(name, priority_class)
+        wrong = _describe_system_class_mismatch(name, priority_class)
         if wrong:
             reserved = "priority class names with 'system-' prefix are reserved for system use only. error"
             errors.append(faults.forbidden("metadata.name", f"{reserved}: {wrong}"))
@@ -63,13 +60,13 @@ def class_update_faults(priority_class: PriorityClass, old: PriorityClass) -> li
     return found
 
 
-def _system_class_mismatch(name: str, priority_class: PriorityClass) -> str | None:
+def _describe_system_class_mismatch(name: str, priority_class: PriorityClass) -> str | None:
     """The difference to the system class with this name, None if there is none."""
-    known = SYSTEM_CLASSES.get(name)
-    if known is None:
+    system_class = SYSTEM_CLASSES.get(name)
+    if system_class is None:
         return f"{name} is not a known system priority class"
-    if priority_class.value != known.value:
-        return f"value of {name} PriorityClass must be {known.value}"
+    if priority_class.value != system_class.value:
+        return f"value of {name} PriorityClass must be {system_class.value}"
     if priority_class.global_default:
         return f"globalDefault of {name} PriorityClass must be false"
     return None

@@ -50,18 +50,17 @@ def requirements_faults(
     for name in sorted(limits):
         at = f"{path}.limits[{name}]"
         errors += [] if name in also_limits else _resource_name_faults(at, name)
-        errors += _amount_faults(at, name, limits[name])
+        errors += _quantity_faults(at, name, limits[name])
     for name in sorted(requests):
         at = f"{path}.requests[{name}]"
-        errors += _resource_name_faults(at, name) + _amount_faults(at, name, requests[name])
-        errors += _over_limit_faults(path, name, requests[name], limits.get(name))
+        errors += _resource_name_faults(at, name) + _quantity_faults(at, name, requests[name])
+        errors += _request_vs_limit_faults(path, name, requests[name], limits.get(name))
     if _requests_huge_pages_alone({*limits, *requests}):
         errors.append(faults.forbidden(path, "HugePages require cpu or memory"))
     return errors
 
 
 def pod_level_faults(path: str, required: ResourceRequirements) -> list[FieldError]:
-    """The errors in the resources of a whole Pod, at `path`."""
     limits, requests = required.limits or {}, required.requests or {}
     errors: list[FieldError] = []
     for field, amounts in (("limits", limits), ("requests", requests)):
@@ -70,27 +69,27 @@ def pod_level_faults(path: str, required: ResourceRequirements) -> list[FieldErr
             is_known = name in _POD_LEVEL_RESOURCES or (field == "limits" and name in LIMIT_ONLY_RESOURCES)
             if not is_known and not name.startswith(_HUGE_PAGES):
                 errors.append(faults.not_supported(at, name, _POD_LEVEL_RESOURCES))
-            errors += _amount_faults(at, name, amounts[name])
+            errors += _quantity_faults(at, name, amounts[name])
             if field == "requests" and name in limits:
-                errors += _over_limit_faults(path, name, amounts[name], limits[name])
+                errors += _request_vs_limit_faults(path, name, amounts[name], limits[name])
     return errors
 
 
-def node_amount_faults(path: str, amounts: Mapping[str, str] | None) -> list[FieldError]:
+def node_quantity_faults(path: str, amounts: Mapping[str, str] | None) -> list[FieldError]:
     """The errors in a node's capacity or allocatable, at `path`."""
     found: list[FieldError] = []
     for name in sorted(amounts or {}):
-        found += _amount_faults(f"{path}.{name}", name, (amounts or {})[name])
+        found += _quantity_faults(f"{path}.{name}", name, (amounts or {})[name])
     return found
 
 
 def _resource_name_faults(path: str, name: str) -> list[FieldError]:
-    return [faults.invalid(path, name, text) for text in _resource_name_messages(name)]
+    return [faults.invalid(path, name, text) for text in _resource_name_errors(name)]
 
 
 @lru_cache(maxsize=_CACHE_SIZE)
-def _resource_name_messages(name: str) -> tuple[str, ...]:
-    wrong = list(names.qualified_errors(name))
+def _resource_name_errors(name: str) -> tuple[str, ...]:
+    wrong = list(names.qualified_name_errors(name))
     if "/" not in name:
         if not wrong and name not in _STANDARD_RESOURCES and not name.startswith(_HUGE_PAGES):
             wrong.append("must be a standard resource type or fully qualified")
@@ -101,12 +100,12 @@ def _resource_name_messages(name: str) -> tuple[str, ...]:
     return tuple(wrong)
 
 
-def _amount_faults(path: str, name: str, amount: str) -> list[FieldError]:
-    return [faults.invalid(path, amount, text) for text in _amount_messages(name, amount)]
+def _quantity_faults(path: str, name: str, amount: str) -> list[FieldError]:
+    return [faults.invalid(path, amount, text) for text in _quantity_error_messages(name, amount)]
 
 
 @lru_cache(maxsize=_CACHE_SIZE)
-def _amount_messages(name: str, amount: str) -> tuple[str, ...]:
+def _quantity_error_messages(name: str, amount: str) -> tuple[str, ...]:
     exact = parse_quantity(amount)
     wrong = []
     if exact < 0:
@@ -116,7 +115,7 @@ def _amount_messages(name: str, amount: str) -> tuple[str, ...]:
     return tuple(wrong)
 
 
-def _over_limit_faults(path: str, name: str, request: str, limit: str | None) -> list[FieldError]:
+def _request_vs_limit_faults(path: str, name: str, request: str, limit: str | None) -> list[FieldError]:
     overcommitted = is_native_resource(name) and not name.startswith(_HUGE_PAGES)
     if limit is None:
         if overcommitted:
@@ -143,4 +142,4 @@ def is_native_resource(name: str) -> bool:
 def _is_extended_resource(name: str) -> bool:
     if is_native_resource(name) or name.startswith("requests."):
         return False
-    return not names.qualified_errors(f"requests.{name}")
+    return not names.qualified_name_errors(f"requests.{name}")

@@ -43,10 +43,10 @@ def _preserve_nothing(known: Classes, made: Object, old: Object) -> None:
 
 
 def _no_defaults(made: Object) -> None:
-    """Do nothing, for kinds without defaults."""
+    """Set no defaults: the hook for kinds that have none."""
 
 
-class Rules(msgspec.Struct, Generic[M], frozen=True):
+class KindRules(msgspec.Struct, Generic[M], frozen=True):
     """The admission hooks of one kind.
 
     `admit` is admission on creation. `keep` lets an update preserve the fields that admission has set.
@@ -65,14 +65,14 @@ class Rules(msgspec.Struct, Generic[M], frozen=True):
     keep_on_apply: Callable[[M, M], None] = lambda made, old: None
     observed: bool = False
 
-    def read_stored(self, stored: Mapping[str, Any]) -> M:
+    def decode_stored_object(self, stored: Mapping[str, Any]) -> M:
         """Decode a stored object, without its resourceVersion."""
         made = self.model.read(stored)
         made.meta.resource_version = None
         return made
 
 
-def _admit_pod(priority_classes: Classes, pod: Pod) -> None:
+def _resolve_pod_priority(priority_classes: Classes, pod: Pod) -> None:
     priority.resolve_priority(kinds.POD, pod.meta.name or "", pod.ensured_spec, priority_classes)
 
 
@@ -81,7 +81,7 @@ def _preserve_priority_and_node(priority_classes: Classes, pod: Pod, old: Pod) -
     pod.ensured_spec.node_name = pod.ensured_spec.node_name or old.ensured_spec.node_name
 
 
-def _admit_group(priority_classes: Classes, group: PodGroup) -> None:
+def _set_priority_and_finalizer(priority_classes: Classes, group: PodGroup) -> None:
     spec, is_alpha = group.ensured_spec, alpha_version_of(group.meta.annotations) is not None
     if not is_alpha or spec.priority_class_name or spec.priority is not None:  # else its Pods have one
         priority.resolve_priority(kinds.POD_GROUP, group.meta.name or "", spec, priority_classes)
@@ -92,12 +92,14 @@ def _preserve_group_priority(priority_classes: Classes, group: _Group, old: _Gro
     priority.preserve_priority(group.ensured_spec, old.ensured_spec, priority_classes)
 
 
-def _admit_composite(known: Classes, group: CompositePodGroup) -> None:
-    priority.resolve_priority(kinds.COMPOSITE_POD_GROUP, group.meta.name or "", group.ensured_spec, known)
+def _resolve_composite_priority(priority_classes: Classes, group: CompositePodGroup) -> None:
+    priority.resolve_priority(
+        kinds.COMPOSITE_POD_GROUP, group.meta.name or "", group.ensured_spec, priority_classes
+    )
 
 
 def _admit_priority_class(known: Classes, priority_class: PriorityClass) -> None:
-    classes.check_single_default(priority_class.meta.name or "", priority_class, known)
+    classes.reject_second_global_default(priority_class.meta.name or "", priority_class, known)
 
 
 def _admit_priority_class_update(known: Classes, priority_class: PriorityClass, old: PriorityClass) -> None:
@@ -110,9 +112,9 @@ def _build_rules(
     content: Callable[[M], Faults],
     change: Callable[[M, M], Faults] = lambda made, old: (),
     **more: Any,
-) -> dict[str, Rules[M]]:
-    """The rules of a kind whose `content` is checked at each write, and at an update its `change`, too."""
-    rules = Rules(
+) -> dict[str, KindRules[M]]:
+    """Return one entry of `RULES`. `content` validates each write, and `change` also each update."""
+    rules = KindRules(
         model=model,
         faults=lambda made: [*meta_faults(kind, made.meta), *content(made)],
         update_faults=lambda made, old: [
@@ -126,46 +128,46 @@ def _build_rules(
     return {kind.name: rules}
 
 
-RULES: Mapping[str, Rules[Any]] = {
-    kinds.NODE.name: Rules(
+RULES: Mapping[str, KindRules[Any]] = {
+    kinds.NODE.name: KindRules(
         model=Node,
         faults=nodes.node_faults,
         update_faults=nodes.node_update_faults,
         set_defaults=nodes.set_defaults,
         observed=True,
     ),
-    kinds.NAMESPACE.name: Rules(
+    kinds.NAMESPACE.name: KindRules(
         model=Namespace, faults=nodes.namespace_faults, update_faults=nodes.namespace_update_faults
     ),
-    kinds.POD.name: Rules(
+    kinds.POD.name: KindRules(
         model=Pod,
         faults=pods.pod_faults,
         update_faults=pod_updates.pod_update_faults,
         set_defaults=pods.set_defaults,
-        admit=_admit_pod,
+        admit=_resolve_pod_priority,
         keep=_preserve_priority_and_node,
         observed=True,
     ),
-    kinds.POD_GROUP.name: Rules(
+    kinds.POD_GROUP.name: KindRules(
         model=PodGroup,
         faults=groups.group_faults,
         update_faults=groups.group_update_faults,
         set_defaults=groups.set_defaults,
-        admit=_admit_group,
+        admit=_set_priority_and_finalizer,
         keep=_preserve_group_priority,
     ),
-    kinds.COMPOSITE_POD_GROUP.name: Rules(
+    kinds.COMPOSITE_POD_GROUP.name: KindRules(
         model=CompositePodGroup,
         faults=groups.composite_faults,
         update_faults=groups.composite_update_faults,
         set_defaults=groups.set_defaults,
-        admit=_admit_composite,
+        admit=_resolve_composite_priority,
         keep=_preserve_group_priority,
     ),
-    kinds.WORKLOAD.name: Rules(
+    kinds.WORKLOAD.name: KindRules(
         model=Workload, faults=workloads.workload_faults, update_faults=workloads.workload_update_faults
     ),
-    kinds.PRIORITY_CLASS.name: Rules(
+    kinds.PRIORITY_CLASS.name: KindRules(
         model=PriorityClass,
         faults=classes.class_faults,
         update_faults=classes.class_update_faults,
@@ -173,7 +175,7 @@ RULES: Mapping[str, Rules[Any]] = {
         admit=_admit_priority_class,
         keep=_admit_priority_class_update,
     ),
-    kinds.POD_DISRUPTION_BUDGET.name: Rules(
+    kinds.POD_DISRUPTION_BUDGET.name: KindRules(
         model=PodDisruptionBudget,
         faults=budgets.budget_faults,
         update_faults=budgets.budget_update_faults,
@@ -185,7 +187,7 @@ RULES: Mapping[str, Rules[Any]] = {
         volumes.volume_faults,
         volumes.update_faults,
         set_defaults=volumes.set_defaults,
-        keep_on_apply=volumes.preserve_binding,
+        keep_on_apply=volumes.preserve_claim_ref,
     ),
     **_build_rules(
         kinds.PERSISTENT_VOLUME_CLAIM,
@@ -214,8 +216,8 @@ RULES: Mapping[str, Rules[Any]] = {
     **_build_rules(
         kinds.CSI_STORAGE_CAPACITY,
         storage.CSIStorageCapacity,
-        csi.capacity_faults,
-        csi.capacity_update_faults,
+        csi.storage_capacity_faults,
+        csi.storage_capacity_update_faults,
     ),
     **_build_rules(
         kinds.VOLUME_ATTACHMENT, storage.VolumeAttachment, csi.attachment_faults, csi.attachment_update_faults

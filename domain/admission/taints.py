@@ -20,7 +20,7 @@ def taint_faults(path: str, taints: Sequence[Taint]) -> list[FieldError]:
     for index, taint in enumerate(taints):
         key, effect = taint.key or "", taint.effect or ""
         at = f"{path}[{index}]"
-        errors += [faults.invalid(f"{at}.key", key, text) for text in names.qualified_errors(key)]
+        errors += [faults.invalid(f"{at}.key", key, text) for text in names.qualified_name_errors(key)]
         errors += [
             faults.invalid(f"{at}.value", taint.value or "", text)
             for text in names.label_value_errors(taint.value or "")
@@ -39,7 +39,7 @@ def toleration_faults(path: str, toleration: Toleration) -> list[FieldError]:
     errors: list[FieldError] = []
     key, operator, value = toleration.key or "", toleration.operator or "", toleration.value or ""
     if key:
-        errors += [faults.invalid(f"{path}.key", key, text) for text in names.qualified_errors(key)]
+        errors += [faults.invalid(f"{path}.key", key, text) for text in names.qualified_name_errors(key)]
     elif operator != "Exists":
         text = 'operator must be Exists when `key` is empty, which means "match all values and all keys"'
         errors.append(faults.invalid(f"{path}.operator", operator, text))

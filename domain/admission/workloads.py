@@ -15,15 +15,15 @@ from ganger.domain.admission.api_types.scheduling import (
     WorkloadSpec,
 )
 from ganger.domain.admission.groups import (
-    constraints_faults,
-    disruption_faults,
+    disruption_mode_faults,
     duplicate_name_faults,
     immutable_faults,
-    name_faults,
-    policy_faults,
     policy_update_faults,
     priority_faults,
+    required_dns_label_faults,
     resource_claim_faults,
+    scheduling_policy_faults,
+    topology_constraint_faults,
 )
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.kinds import WORKLOAD
@@ -47,9 +47,8 @@ _IMMUTABLE = (
 
 
 def workload_faults(workload: Workload) -> list[FieldError]:
-    """All errors in a new Workload."""
     spec = workload.ensured_spec
-    found = meta.meta_faults(WORKLOAD, workload.meta) + _tree_faults(spec)
+    found = meta.meta_faults(WORKLOAD, workload.meta) + _cross_template_faults(spec)
     found += _exactly_one_list_faults(spec)
     if spec.controller_ref is not None:
         found += _controller_ref_faults("spec.controllerRef", spec.controller_ref)
@@ -59,50 +58,55 @@ def workload_faults(workload: Workload) -> list[FieldError]:
 def workload_update_faults(workload: Workload, old: Workload) -> list[FieldError]:
     """All errors in an update: the templates must stay the same, except for `minCount`."""
     spec, before = workload.ensured_spec, old.ensured_spec
-    found = meta.meta_update_faults(workload.meta, old.meta) + _tree_faults(spec)
+    found = meta.meta_update_faults(workload.meta, old.meta) + _cross_template_faults(spec)
     found += _exactly_one_list_faults(spec)
     found += immutable_faults("spec", spec, before, ("controller_ref",))
-    return found + _lists_update_faults("spec", spec, before)
+    return found + _template_list_update_faults("spec", spec, before)
 
 
-def _tree_faults(spec: WorkloadSpec) -> list[FieldError]:
-    """The errors that concern several templates."""
-    found = _cross_list_duplicates(spec)
-    found += _depth_faults(spec)
-    found += _mixed_priority_faults(spec)
-    for path, template in _composite_templates("spec", spec):
+def _cross_template_faults(spec: WorkloadSpec) -> list[FieldError]:
+    errors = _cross_list_duplicate_faults(spec)
+    errors += _depth_faults(spec)
+    errors += _mixed_priority_faults(spec)
+    for path, template in _walk_composite_templates("spec", spec):
         if not template.pod_group_templates and not template.composite_pod_group_templates:
             text = "must have at least one child PodGroupTemplate or CompositePodGroupTemplate"
-            found.append(faults.invalid(path, template.name or "", text))
-    return found + _disruption_nesting_faults(spec)
+            errors.append(faults.invalid(path, template.name or "", text))
+    return errors + _disruption_nesting_faults(spec)
 
 
-def _composite_templates(path: str, parent: Parent) -> Iterator[tuple[str, CompositePodGroupTemplate]]:
+def _walk_composite_templates(path: str, parent: Parent) -> Iterator[tuple[str, CompositePodGroupTemplate]]:
     """The composite templates below `parent` with their paths, parents first."""
     for index, template in enumerate(parent.composite_pod_group_templates or ()):
         at = f"{path}.compositePodGroupTemplates[{index}]"
         yield at, template
-        yield from _composite_templates(at, template)
+        yield from _walk_composite_templates(at, template)
 
 
-def _cross_list_duplicates(spec: WorkloadSpec) -> list[FieldError]:
+def _cross_list_duplicate_faults(spec: WorkloadSpec) -> list[FieldError]:
     """Return errors for template names that another list has too. Each list is checked elsewhere."""
     taken = {template.name for template in spec.pod_group_templates or ()}
-    return _duplicate_names_below("spec", spec, taken)
+    return _nested_duplicate_name_faults("spec", spec, taken)
 
 
-def _duplicate_names_below(path: str, parent: Parent, taken: set[str | None]) -> list[FieldError]:
-    found: list[FieldError] = []
+def _nested_duplicate_name_faults(path: str, parent: Parent, taken: set[str | None]) -> list[FieldError]:
+    errors: list[FieldError] = []
     if isinstance(parent, CompositePodGroupTemplate):
-        found += _taken_name_faults(f"{path}.podGroupTemplates", parent.pod_group_templates or (), taken)
+        errors += _check_and_record_names(
+            f"{path}.podGroupTemplates", parent.pod_group_templates or (), taken
+        )
     composites = parent.composite_pod_group_templates or ()
-    found += _taken_name_faults(f"{path}.compositePodGroupTemplates", composites, taken)
+    errors += _check_and_record_names(f"{path}.compositePodGroupTemplates", composites, taken)
     for index, template in enumerate(composites):
-        found += _duplicate_names_below(f"{path}.compositePodGroupTemplates[{index}]", template, taken)
-    return found
+        errors += _nested_duplicate_name_faults(
+            f"{path}.compositePodGroupTemplates[{index}]", template, taken
+        )
+    return errors
 
 
-def _taken_name_faults(path: str, templates: Sequence[Template], taken: set[str | None]) -> list[FieldError]:
+def _check_and_record_names(
+    path: str, templates: Sequence[Template], taken: set[str | None]
+) -> list[FieldError]:
     """Return errors for the names that are in `taken`, and then add all names of the list to it."""
     found = [
         faults.duplicate(f"{path}[{index}].name", template.name)
@@ -121,47 +125,47 @@ def _depth_faults(spec: WorkloadSpec) -> list[FieldError]:
             f"maximum template hierarchy depth is {MAX_LEVELS}",
         )
         for index, template in enumerate(spec.composite_pod_group_templates or ())
-        if _composite_levels(template) >= MAX_LEVELS
+        if _composite_tree_depth(template) >= MAX_LEVELS
     ]
 
 
-def _composite_levels(template: CompositePodGroupTemplate) -> int:
-    levels = [_composite_levels(child) for child in template.composite_pod_group_templates or ()]
+def _composite_tree_depth(template: CompositePodGroupTemplate) -> int:
+    levels = [_composite_tree_depth(child) for child in template.composite_pod_group_templates or ()]
     return 1 + max(levels, default=0)
 
 
 def _mixed_priority_faults(spec: WorkloadSpec) -> list[FieldError]:
     """Check that all templates have one priority and class. Kubernetes has two messages for this."""
-    flat = {_priority_of(template) for template in spec.pod_group_templates or ()}
+    flat = {_priority_class_and_value(template) for template in spec.pod_group_templates or ()}
     if len(flat) > 1:
         return [faults.invalid("spec", None, "detected multiple priority configurations")]
     tree = set(flat)
-    for _, template in _composite_templates("spec", spec):
-        tree.add(_priority_of(template))
-        tree.update(_priority_of(child) for child in template.pod_group_templates or ())
+    for _, template in _walk_composite_templates("spec", spec):
+        tree.add(_priority_class_and_value(template))
+        tree.update(_priority_class_and_value(child) for child in template.pod_group_templates or ())
     if len(tree) > 1:
         text = "all priority and priorityClassName values must be identical, detected multiple values"
         return [faults.invalid("spec", None, text)]
     return []
 
 
-def _priority_of(template: Template) -> tuple[str, int | None]:
+def _priority_class_and_value(template: Template) -> tuple[str, int | None]:
     return template.priority_class_name or "", template.priority
 
 
 def _disruption_nesting_faults(spec: WorkloadSpec) -> list[FieldError]:
     """Check that the children of a template with disruption mode `all` have it, too (KEP-6012)."""
-    found: list[FieldError] = []
-    for path, template in _composite_templates("spec", spec):
+    errors: list[FieldError] = []
+    for path, template in _walk_composite_templates("spec", spec):
         if not _has_disruption_mode_all(template):
             continue
-        for field, children in _template_lists(template):
+        for field, children in _child_templates_by_field(template):
             for index, child in enumerate(children):
                 if not _has_disruption_mode_all(child):
                     at = f"{path}.{field}[{index}].disruptionMode"
                     text = "must be `all` when the disruptionMode of the parent template is `all`"
-                    found.append(faults.invalid(at, "single", text))
-    return found
+                    errors.append(faults.invalid(at, "single", text))
+    return errors
 
 
 def _has_disruption_mode_all(template: Template) -> bool:
@@ -176,37 +180,37 @@ def _exactly_one_list_faults(spec: WorkloadSpec) -> list[FieldError]:
 
 
 def _controller_ref_faults(path: str, reference: TypedLocalObjectReference) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if reference.api_group:
-        found += [
+        errors += [
             faults.invalid(f"{path}.apiGroup", reference.api_group, text)
             for text in names.subdomain_errors(reference.api_group)
         ]
     for field, value in (("kind", reference.kind), ("name", reference.name)):
         if not value:
-            found.append(faults.required(f"{path}.{field}"))
+            errors.append(faults.required(f"{path}.{field}"))
         else:
-            found += [
+            errors += [
                 faults.invalid(f"{path}.{field}", value, text) for text in names.path_segment_errors(value)
             ]
-    return found
+    return errors
 
 
 def _template_lists_faults(path: str, parent: Parent) -> list[FieldError]:
     """The errors in the template lists of `parent`, and in all templates below."""
-    found: list[FieldError] = []
-    for field, templates in _template_lists(parent):
+    errors: list[FieldError] = []
+    for field, templates in _child_templates_by_field(parent):
         at = f"{path}.{field}"
         if len(templates) > MAX_TEMPLATES:
-            found.append(faults.too_many(at, len(templates), MAX_TEMPLATES))
+            errors.append(faults.too_many(at, len(templates), MAX_TEMPLATES))
             continue
-        found += duplicate_name_faults(at, templates)
+        errors += duplicate_name_faults(at, templates)
         for index, template in enumerate(templates):
-            found += _template_faults(f"{at}[{index}]", template)
-    return found
+            errors += _template_faults(f"{at}[{index}]", template)
+    return errors
 
 
-def _template_lists(parent: Parent) -> list[tuple[str, Sequence[Template]]]:
+def _child_templates_by_field(parent: Parent) -> list[tuple[str, Sequence[Template]]]:
     return [
         ("podGroupTemplates", parent.pod_group_templates or ()),
         ("compositePodGroupTemplates", parent.composite_pod_group_templates or ()),
@@ -214,12 +218,12 @@ def _template_lists(parent: Parent) -> list[tuple[str, Sequence[Template]]]:
 
 
 def _template_faults(path: str, template: Template) -> list[FieldError]:
-    errors = name_faults(f"{path}.name", template.name)
-    errors += policy_faults(f"{path}.schedulingPolicy", template.scheduling_policy)
-    errors += constraints_faults(f"{path}.schedulingConstraints", template.scheduling_constraints)
+    errors = required_dns_label_faults(f"{path}.name", template.name)
+    errors += scheduling_policy_faults(f"{path}.schedulingPolicy", template.scheduling_policy)
+    errors += topology_constraint_faults(f"{path}.schedulingConstraints", template.scheduling_constraints)
     if isinstance(template, PodGroupTemplate):
         errors += resource_claim_faults(f"{path}.resourceClaims", template.resource_claims)
-    errors += disruption_faults(f"{path}.disruptionMode", template.disruption_mode)
+    errors += disruption_mode_faults(f"{path}.disruptionMode", template.disruption_mode)
     errors += priority_faults(
         path, template.priority_class_name, template.priority, template.preemption_policy
     )
@@ -228,9 +232,11 @@ def _template_faults(path: str, template: Template) -> list[FieldError]:
     return errors
 
 
-def _lists_update_faults(path: str, parent: Parent, old: Parent) -> list[FieldError]:
+def _template_list_update_faults(path: str, parent: Parent, old: Parent) -> list[FieldError]:
     errors: list[FieldError] = []
-    for (field, templates), (_, before) in zip(_template_lists(parent), _template_lists(old), strict=True):
+    for (field, templates), (_, before) in zip(
+        _child_templates_by_field(parent), _child_templates_by_field(old), strict=True
+    ):
         at = f"{path}.{field}"
         if len(templates) > MAX_TEMPLATES:
             errors.append(faults.too_many(at, len(templates), MAX_TEMPLATES))
@@ -259,4 +265,4 @@ def _template_update_faults(path: str, template: Template, old: Template) -> lis
         return found + immutable_faults(path, template, old, _IMMUTABLE)
     assert isinstance(old, CompositePodGroupTemplate)
     found = immutable_faults(path, template, old, ("scheduling_policy", *_IMMUTABLE))
-    return found + _lists_update_faults(path, template, old)
+    return found + _template_list_update_faults(path, template, old)

@@ -18,27 +18,28 @@ def containers_of(spec: Json) -> Iterator[Any]:
     return (container for field in CONTAINER_FIELDS for container in spec.get(field) or ())
 
 
-def stated_resources(owner: Json, side: Side) -> Json:
+def declared_requests_or_limits(owner: Json, side: Side) -> Json:
     """The requests or limits of a container, or those of a Pod itself, as quantities."""
     return (owner.get("resources") or {}).get(side) or {}
 
 
-def pod_total(spec: Json, side: Side) -> dict[str, int]:
+def sum_requests_or_limits(spec: Json, side: Side) -> dict[str, int]:
     """Sum the requests or limits of a whole Pod, in base units, including explicit zeros.
 
     Overhead is added only to a limit that is set. Source: k8s.io/component-helpers, PodLimits.
     """
 
-    def with_side_as_requests(holder: Json) -> Json:
-        return {**holder, "resources": {"requests": stated_resources(holder, side)}}
+    def with_amounts_as_requests(holder: Json) -> Json:
+        return {**holder, "resources": {"requests": declared_requests_or_limits(holder, side)}}
 
     names = dict.fromkeys(
-        (name for each in (spec, *containers_of(spec)) for name in stated_resources(each, side)), 0
+        (name for each in (spec, *containers_of(spec)) for name in declared_requests_or_limits(each, side)), 0
     )
     lists = {
-        field: [with_side_as_requests(each) for each in spec.get(field) or ()] for field in CONTAINER_FIELDS
+        field: [with_amounts_as_requests(each) for each in spec.get(field) or ()]
+        for field in CONTAINER_FIELDS
     }
-    seen = {**with_side_as_requests(spec), **lists}
+    seen = {**with_amounts_as_requests(spec), **lists}
     if side == "limits":
         limited = effective_requests({**seen, "overhead": None})
         seen["overhead"] = {

@@ -7,17 +7,24 @@ from collections.abc import Iterable, Iterator
 from copy import deepcopy
 from typing import Any
 
-from ganger.domain.creation.containers import SIDES, Json, Side, containers_of, pod_total, stated_resources
+from ganger.domain.creation.containers import (
+    SIDES,
+    Json,
+    Side,
+    containers_of,
+    declared_requests_or_limits,
+    sum_requests_or_limits,
+)
 from ganger.domain.kube.resources import CPU, MEMORY, to_quantity
 
 
 def with_pod_defaults(spec: Json, limit_ranges: Iterable[Json], runtime_class: Json | None) -> dict[str, Any]:
-    """A copy of `spec` as it is validated and counted. Of two LimitRanges with a default, the first wins."""
+    """Return a copy of `spec` with the API server's defaults. Of two LimitRanges, the first wins."""
     result = deepcopy(dict(spec))
     for container in containers_of(result):
-        _fill_missing_resources(container, "requests", stated_resources(container, "limits"))
-    if limits := stated_resources(result, "limits"):
-        requested = pod_total({**result, "resources": None, "overhead": None}, "requests")
+        _fill_missing_resources(container, "requests", declared_requests_or_limits(container, "limits"))
+    if limits := declared_requests_or_limits(result, "limits"):
+        requested = sum_requests_or_limits({**result, "resources": None, "overhead": None}, "requests")
         _fill_missing_resources(
             result,
             "requests",
@@ -29,7 +36,7 @@ def with_pod_defaults(spec: Json, limit_ranges: Iterable[Json], runtime_class: J
             for container in containers_of(result):
                 _fill_missing_resources(container, side, limit_range_defaults(limit_range, side))
     if runtime_class is not None:
-        _add_runtime_class(result, runtime_class)
+        _apply_runtime_class(result, runtime_class)
     return result
 
 
@@ -54,11 +61,11 @@ def _fill_missing_resources(holder: dict[str, Any], side: Side, defaults: Json) 
     if defaults:
         holder["resources"] = {
             **(holder.get("resources") or {}),
-            side: {**defaults, **stated_resources(holder, side)},
+            side: {**defaults, **declared_requests_or_limits(holder, side)},
         }
 
 
-def _add_runtime_class(spec: dict[str, Any], runtime_class: Json) -> None:
+def _apply_runtime_class(spec: dict[str, Any], runtime_class: Json) -> None:
     if overhead := (runtime_class.get("overhead") or {}).get("podFixed"):
         spec["overhead"] = spec.get("overhead") or overhead
     scheduling = runtime_class.get("scheduling") or {}

@@ -8,8 +8,8 @@ from ganger.domain.creation.containers import (
     Json,
     Side,
     containers_of,
-    pod_total,
-    stated_resources,
+    declared_requests_or_limits,
+    sum_requests_or_limits,
     to_base_units,
 )
 from ganger.domain.creation.defaults import limit_range_items
@@ -18,7 +18,7 @@ from ganger.domain.kube.resources import parse_amounts
 
 
 class BrokenBound(NamedTuple):
-    """`container`, or the whole Pod if that is None, breaks `rule` of the `item` with this index.
+    """A violation of a LimitRange's `item` (an index) by `container`; by the whole Pod if that is None.
 
     `rule` is `min`, `max` or `maxLimitRequestRatio`, and `bound` its quantity. `side` is the value at fault.
     `amount` is that value in base units, or the ratio in thousandths; None if it is not set.
@@ -37,11 +37,14 @@ def broken_bounds(spec: Json, limit_range: Json) -> Iterator[BrokenBound]:
     """Yield the bounds that a defaulted `spec` violates, also in init containers. Ignores overhead."""
     for index, item in limit_range_items(limit_range, "Container"):
         for each in containers_of(spec):
-            amounts = {side: parse_amounts(stated_resources(each, side)) for side in SIDES}
+            amounts = {side: parse_amounts(declared_requests_or_limits(each, side)) for side in SIDES}
             yield from _broken_bounds_of_item(index, item, each.get("name") or "", amounts)
     for index, item in limit_range_items(limit_range, "Pod"):
         yield from _broken_bounds_of_item(
-            index, item, None, {side: pod_total({**spec, "overhead": None}, side) for side in SIDES}
+            index,
+            item,
+            None,
+            {side: sum_requests_or_limits({**spec, "overhead": None}, side) for side in SIDES},
         )
 
 
@@ -49,29 +52,35 @@ def _broken_bounds_of_item(
     index: int, item: Json, container: str | None, amounts: Mapping[Side, Mapping[str, int]]
 ) -> Iterator[BrokenBound]:
     for rule, judge in (
-        ("min", _min_violation),
-        ("max", _max_violation),
-        ("maxLimitRequestRatio", _ratio_violation),
+        ("min", _find_value_below_min),
+        ("max", _find_value_above_max),
+        ("maxLimitRequestRatio", _find_ratio_violation),
     ):
         for resource, bound in sorted((item.get(rule) or {}).items()):
-            size = to_milli(bound) if judge is _ratio_violation else to_base_units(resource, bound)
+            size = to_milli(bound) if judge is _find_ratio_violation else to_base_units(resource, bound)
             if fault := judge(amounts["requests"].get(resource), amounts["limits"].get(resource), size):
                 yield BrokenBound(index, rule, resource, bound, container, *fault)
 
 
-def _min_violation(request: int | None, limit: int | None, least: int) -> tuple[Side, int | None] | None:
+def _find_value_below_min(
+    request: int | None, limit: int | None, least: int
+) -> tuple[Side, int | None] | None:
     if request is None or request < least:
         return "requests", request
     return ("limits", limit) if limit is not None and limit < least else None
 
 
-def _max_violation(request: int | None, limit: int | None, most: int) -> tuple[Side, int | None] | None:
+def _find_value_above_max(
+    request: int | None, limit: int | None, most: int
+) -> tuple[Side, int | None] | None:
     if limit is None or limit > most:
         return "limits", limit
     return ("requests", request) if request is not None and request > most else None
 
 
-def _ratio_violation(request: int | None, limit: int | None, most: int) -> tuple[Side, int | None] | None:
+def _find_ratio_violation(
+    request: int | None, limit: int | None, most: int
+) -> tuple[Side, int | None] | None:
     if not request or not limit:
         return "limits" if request else "requests", None
     return ("limits", -(-limit * 1000 // request)) if limit * 1000 > most * request else None

@@ -31,7 +31,7 @@ _VOLUME_FIELDS: Final = frozenset(
 )
 
 
-def violations(spec: Json, level: str) -> list[str]:
+def pod_security_violations(spec: Json, level: str) -> list[str]:
     """List the fields of a Pod that `level` forbids. An unknown level counts as restricted."""
     if level == "privileged":
         return []

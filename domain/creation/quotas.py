@@ -13,8 +13,8 @@ from ganger.domain.creation.containers import (
     Json,
     Side,
     containers_of,
-    pod_total,
-    stated_resources,
+    declared_requests_or_limits,
+    sum_requests_or_limits,
     to_base_units,
 )
 from ganger.domain.kube.pod_affinity import PREFERRED, REQUIRED
@@ -30,50 +30,55 @@ _COMPUTE: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
 
 
 class QuotaDemand(NamedTuple):
-    """A `number` of equal Pods, and what `each` takes of the quotas that count it, by their names."""
+    """The quota that `number` equal Pods need. `each` has one Pod's amounts, by the name of the quota."""
 
     number: int
     each: Mapping[str, Mapping[str, int]]
 
 
 def base_resource_name(name: str) -> str:
-    """`cpu` for `limits.cpu`, and `storage` for `requests.storage` of a StorageClass."""
+    """Strip the prefixes of a quota's resource name: `limits.cpu` becomes `cpu`."""
     return name.rpartition(STORAGE_CLASS_INFIX)[2].removeprefix("requests.").removeprefix("limits.")
 
 
-def requests_or_limits(name: str) -> Side:
+def requests_or_limits_of_name(name: str) -> Side:
     return "limits" if name.startswith("limits.") else "requests"
 
 
-def quota_amounts(quantities: Json | None) -> dict[str, int]:
+def parse_quota_amounts(quantities: Json | None) -> dict[str, int]:
     return {name: to_base_units(base_resource_name(name), each) for name, each in (quantities or {}).items()}
 
 
 def hard_limits(quota: Json) -> dict[str, int]:
-    return quota_amounts((quota.get("spec") or {}).get("hard"))
+    return parse_quota_amounts((quota.get("spec") or {}).get("hard"))
 
 
 def pod_quota_usage(spec: Json) -> dict[str, int]:
     """Return the quota that a live Pod uses. An extended resource counts only as `requests.NAME`."""
     usage = {PODS: 1, POD_OBJECTS: 1}
-    for name, amount in pod_total(spec, "requests").items():
+    for name, amount in sum_requests_or_limits(spec, "requests").items():
         usage[f"requests.{name}"] = amount
         if name in _COMPUTE or name.startswith("hugepages-"):
             usage[name] = amount
     return usage | {
-        f"limits.{name}": each for name, each in pod_total(spec, "limits").items() if name in _COMPUTE
+        f"limits.{name}": each
+        for name, each in sum_requests_or_limits(spec, "limits").items()
+        if name in _COMPUTE
     }
 
 
-def missing_required_resources(spec: Json, quota: Json) -> dict[str, list[str]]:
+def containers_missing_resources(spec: Json, quota: Json) -> dict[str, list[str]]:
     """Map each cpu or memory resource that `quota` limits to the containers that do not set it."""
-    if not is_in_scope(spec, quota) or any(stated_resources(spec, side) for side in SIDES):
+    if not is_pod_in_quota_scope(spec, quota) or any(
+        declared_requests_or_limits(spec, side) for side in SIDES
+    ):
         return {}
     lacking = {
         name: [
             c.get("name") or ""
             for c in containers_of(spec)
-            if base_resource_name(name) not in stated_resources(c, requests_or_limits(name))
+            if base_resource_name(name)
+            not in declared_requests_or_limits(c, requests_or_limits_of_name(name))
         ]
         for name in sorted(hard_limits(quota))
         if base_resource_name(name) in (CPU, MEMORY)
@@ -81,7 +86,9 @@ def missing_required_resources(spec: Json, quota: Json) -> dict[str, list[str]]:
     return {name: containers for name, containers in lacking.items() if containers}
 
 
-def admitted_pod_counts(demands: Iterable[QuotaDemand], free: Mapping[str, Mapping[str, int]]) -> list[int]:
+def count_pods_within_quota(
+    demands: Iterable[QuotaDemand], free: Mapping[str, Mapping[str, int]]
+) -> list[int]:
     """Count the Pods of each demand that are created, in order. `free` is what each quota has left.
 
     A Pod which takes nothing of a resource passes also where that is overdrawn.
@@ -105,11 +112,11 @@ def total_quota_demand(demands: Sequence[QuotaDemand], quota: str) -> Counter[st
     return needed
 
 
-def is_in_scope(spec: Json, quota: Json) -> bool:
+def is_pod_in_quota_scope(spec: Json, quota: Json) -> bool:
     """Whether `quota` counts a Pod: all of its scopes must match."""
-    given = quota.get("spec") or {}
-    scopes = [{"scopeName": name, "operator": "Exists"} for name in given.get("scopes") or ()]
-    scopes += (given.get("scopeSelector") or {}).get("matchExpressions") or ()
+    quota_spec = quota.get("spec") or {}
+    scopes = [{"scopeName": name, "operator": "Exists"} for name in quota_spec.get("scopes") or ()]
+    scopes += (quota_spec.get("scopeSelector") or {}).get("matchExpressions") or ()
     return all(_matches_scope(spec, scope) for scope in scopes)
 
 
@@ -131,9 +138,11 @@ def _matches_scope(spec: Json, scope: Json) -> bool:
 
 
 def _is_best_effort(spec: Json) -> bool:
-    holders = [spec] if any(stated_resources(spec, side) for side in SIDES) else containers_of(spec)
+    holders = (
+        [spec] if any(declared_requests_or_limits(spec, side) for side in SIDES) else containers_of(spec)
+    )
     return not any(
-        to_milli(stated_resources(each, side).get(name, 0))
+        to_milli(declared_requests_or_limits(each, side).get(name, 0))
         for each in holders
         for side in SIDES
         for name in (CPU, MEMORY)

@@ -5,34 +5,34 @@ It follows from the State and the time alone, so a replay can make it again. The
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.next_try import describe_shortfall
+from ganger.domain.describing.next_try import describe_min_count_shortfall
 from ganger.domain.kube.resources import PODS
 from ganger.domain.log import events as ev
 from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.nodes.filter import fits_on_node, run_filters
 from ganger.domain.scheduling.cycle import decide_for
-from ganger.domain.scheduling.pod_rules import pod_rules_apply, pods_with_shapes
+from ganger.domain.scheduling.pod_rules import inter_pod_rules_apply, pods_with_shapes
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity, Lane
 from ganger.domain.state.state import State
 
 
 def advice_on_entity(state: State, entity: Entity, now: int) -> ev.Advised | None:
-    """Return what ganger would decide for `entity`, which its own scheduler does not start.
+    """Return what ganger would decide for a Pod or gang that another scheduler leaves pending.
 
     None if it lacks nothing and still is not tried: it has scheduling gates, or it is being deleted.
     """
     if entity.gate is not None:
         missing = _describe_missing_members(state, entity)
-        advice = _base_advice(state, entity.name, entity.uid, ev.INCOMPLETE, now)
+        advice = _new_agreeing_advice(state, entity.name, entity.uid, ev.INCOMPLETE, now)
         return replace(advice, message=missing) if missing else None
     decision = decide_for(state, entity, now)
     attempt = decision.attempt
     outcome = ev.WOULD_START if attempt.outcome == "scheduled" else attempt.outcome
     return replace(
-        _base_advice(state, entity.name, entity.uid, outcome, now),
-        agreement=ev.DIFFERS if decision.binds_all else ev.AGREES,
+        _new_agreeing_advice(state, entity.name, entity.uid, outcome, now),
+        agreement=ev.DIFFERS if decision.binds_all_tried_pods else ev.AGREES,
         fault=attempt.fault,
         groups=attempt.groups,
         places=tuple(ev.PodAndNode(node=each.node, pod=each.pod) for each in decision.bindings),
@@ -43,7 +43,7 @@ def advice_on_entity(state: State, entity: Entity, now: int) -> ev.Advised | Non
     )
 
 
-def advice_on_binding(state: State, pod: Pod, node: str, now: int) -> ev.Advised | None:
+def advice_if_binding_is_unfit(state: State, pod: Pod, node: str, now: int) -> ev.Advised | None:
     """Return advice if ganger's filters refuse `node` for `pod`; None if not, or for an unknown node.
 
     Nominated Pods reserve nothing here: the other scheduler may have dropped their nominations.
@@ -55,20 +55,22 @@ def advice_on_binding(state: State, pod: Pod, node: str, now: int) -> ev.Advised
     ((_, shape),) = pods_with_shapes(state, [pod])
     if fits_on_node(usage, shape, row):
         return None
-    found = run_filters(usage, shape)
-    reasons = (text for verdict in found.verdicts for text, nodes in verdict.reasons.items() if nodes[row])
+    evaluation = run_filters(usage, shape)
+    reasons = (
+        text for verdict in evaluation.verdicts for text, nodes in verdict.reasons.items() if nodes[row]
+    )
     return replace(
-        _base_advice(state, pod.subject, pod.uid, ev.WOULD_NOT_BIND, now),
+        _new_agreeing_advice(state, pod.subject, pod.uid, ev.WOULD_NOT_BIND, now),
         agreement=ev.DIFFERS,
         binding=ev.PodAndNode(node=node, pod=pod.key),
-        message=found.prefilter or ", ".join(sorted(reasons)),
+        message=evaluation.prefilter or ", ".join(sorted(reasons)),
     )
 
 
 def _fits_by_quick_check(state: State, pod: Pod, node: str) -> bool:
     """Whether `pod` fits by a look at `node` alone. That spares most bindings the columns of all nodes."""
     shape, pods = pod.spec.shape, (pod,)
-    reads_more = shape.host_ports or pod_rules_apply(state, pods) or state.has_claims(pods)
+    reads_more = shape.host_ports or inter_pod_rules_apply(state, pods) or state.has_claims(pods)
     if reads_more or state.config.added_plugins:
         return False
     facts, used = state.nodes.facts(node), state.nodes.used(node)
@@ -88,20 +90,22 @@ def recompute_advice(state: State, advice: ev.Advised) -> ev.Advised | None:
         fresh = None if entity is None else advice_on_entity(state, entity, advice.at)
     else:
         pod = state.pods.get(advice.binding.pod)
-        fresh = None if pod is None else advice_on_binding(state, pod, advice.binding.node, advice.at)
+        fresh = (
+            None if pod is None else advice_if_binding_is_unfit(state, pod, advice.binding.node, advice.at)
+        )
     if fresh is None:
         return None
-    return with_not_judged(
+    return with_unmodelled_rules(
         replace(fresh, listed=advice.listed, scheduler=advice.scheduler), advice.not_judged
     )
 
 
-def with_not_judged(advice: ev.Advised, not_judged: tuple[str, ...]) -> ev.Advised:
+def with_unmodelled_rules(advice: ev.Advised, not_judged: tuple[str, ...]) -> ev.Advised:
     """Add the rules that ganger does not model. If there are any, `advice` neither agrees nor differs."""
     return replace(advice, agreement=ev.NOT_JUDGED, not_judged=not_judged) if not_judged else advice
 
 
-def _base_advice(state: State, entity: str, uid: str, outcome: str, now: int) -> ev.Advised:
+def _new_agreeing_advice(state: State, entity: str, uid: str, outcome: str, now: int) -> ev.Advised:
     return ev.Advised(
         agreement=ev.AGREES,
         at=now,
@@ -118,6 +122,6 @@ def _describe_missing_members(state: State, entity: Entity) -> str:
     if entity.gate is not None and entity.gate.lane is Lane.INCOMPLETE:
         return entity.gate.text
     root = None if entity.is_pod else state.group_of(entity.name)
-    if root is None or not (missing := describe_shortfall(state, root)):
+    if root is None or not (missing := describe_min_count_shortfall(state, root)):
         return ""
     return f"it lacks {', '.join(missing)} for its minimum of {root.min_count}"

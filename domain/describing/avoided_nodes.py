@@ -7,13 +7,13 @@ from ganger.domain.log.events import BINDING_REFUSED
 from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.gpu.avoided_nodes import (
-    closed_nodes,
     exclude_node_devices,
     exclude_nodes,
-    refusals_to_skip,
+    nodes_closed_by_device_errors,
+    refusals_still_in_force,
 )
 from ganger.domain.state.gpu.node_closures import DEVICE_ERROR
-from ganger.domain.state.gpu.part import DeviceErrors, NodeRefusal
+from ganger.domain.state.gpu.policy_state import DeviceErrors, NodeRefusal
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -24,9 +24,9 @@ IS_AVOIDED = "is avoided, because it has refused Pods"
 def avoided_nodes(
     state: State, entity: Entity, pods: Iterable[Pod], now: int
 ) -> dict[str, NodeRefusal | DeviceErrors]:
-    """The nodes that could have one of the `pods` of `entity`, but count as full at `now`.
+    """Map each suitable node that is skipped for `pods` at `now` to the rejections that cause that.
 
-    Each has the record for which it does. A node that is closed after device errors still takes Pods that
+    A node that is closed after device errors still takes Pods that
     request no devices.
     """
     setbacks = state.gpu.setbacks
@@ -36,16 +36,16 @@ def avoided_nodes(
     with_devices = [pod for pod in alike if pod.spec.extended]
     avoided: dict[str, NodeRefusal | DeviceErrors] = {
         each.node: each
-        for each in refusals_to_skip(state, entity, now)
-        if _could_host_any(state, each.node, alike)
+        for each in refusals_still_in_force(state, entity, now)
+        if _empty_node_fits_any_pod(state, each.node, alike)
     }
-    for node in closed_nodes(state, entity.namespace, now):
-        if _could_host_any(state, node, with_devices):
+    for node in nodes_closed_by_device_errors(state, entity.namespace, now):
+        if _empty_node_fits_any_pod(state, node, with_devices):
             avoided[node] = setbacks.device_errors[node]
     return dict(sorted(avoided.items()))
 
 
-def _could_host_any(state: State, node: str, pods: Sequence[Pod]) -> bool:
+def _empty_node_fits_any_pod(state: State, node: str, pods: Sequence[Pod]) -> bool:
     return any(fits_if_empty(state.nodes.facts(node), pod.spec.shape) for pod in pods)
 
 
@@ -63,13 +63,13 @@ def describe_avoided_node(node: str, record: NodeRefusal | DeviceErrors, now: in
         when = (
             f"until {rfc3339(record.until_us)}" if now < record.until_us else "while it reserves other nodes"
         )
-        return f"it skips {node} {when}: {describe_refusal(record)}"
+        return f"it skips {node} {when}: {describe_node_rejection(record)}"
     end = rfc3339(record.until_us) if now < record.until_us else "its kubelet admits the Pod that tries it"
     rejected = f"its kubelet rejected Pods of {len(record.jobs)} jobs ({DEVICE_ERROR})"
     return f"{node} is closed until {end}: {rejected}"
 
 
-def describe_refusal(refusal: NodeRefusal) -> str:
+def describe_node_rejection(refusal: NodeRefusal) -> str:
     times = "" if refusal.times == 1 else f" {refusal.times} times in a row"
     if refusal.reason == BINDING_REFUSED:
         return f"the API server refused its binding to {refusal.node}{times}"

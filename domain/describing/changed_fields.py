@@ -5,15 +5,15 @@ from typing import Any, Final
 
 import msgspec
 
-from ganger.domain.devices.resource_claims import resource_claim_facts
-from ganger.domain.volumes.facts import claim_facts, volume_facts
+from ganger.domain.devices.resource_claims import parse_resource_claim
+from ganger.domain.volumes.facts import parse_persistent_volume, parse_volume_claim
 
 _PARTS: Final = ("metadata", "spec")
 _IGNORED_FIELDS: Final = frozenset({"generation", "managedFields", "resourceVersion"})
 """Fields that follow from the other changes."""
 
 
-def changed_fields(before: msgspec.Raw, after: msgspec.Raw) -> Iterator[str]:
+def describe_changed_fields(before: msgspec.Raw, after: msgspec.Raw) -> Iterator[str]:
     """The fields that differ between two manifests: `spec.schedulingGates removed`."""
     old, new = (msgspec.json.decode(manifest, type=dict[str, Any]) for manifest in (before, after))
     for part in _PARTS:
@@ -24,17 +24,17 @@ def changed_fields(before: msgspec.Raw, after: msgspec.Raw) -> Iterator[str]:
                 yield f"{part}.{name} {verb}"
 
 
-def binding_fields(kind: str, body: bytes | msgspec.Raw) -> dict[str, str | None]:
+def claim_binding_status_fields(kind: str, body: bytes | msgspec.Raw) -> dict[str, str | None]:
     """Return the binding status of a volume or claim, by display name; empty for other kinds."""
     match kind:
         case "PersistentVolume":
-            volume = volume_facts("", msgspec.json.decode(body))
+            volume = parse_persistent_volume("", msgspec.json.decode(body))
             return {"phase": volume.phase, "claim": volume.claim}
         case "PersistentVolumeClaim":
-            claim = claim_facts("", msgspec.json.decode(body))
+            claim = parse_volume_claim("", msgspec.json.decode(body))
             return {"phase": claim.phase, "volume": claim.volume, "selected node": claim.selected_node}
         case "ResourceClaim":
-            facts = resource_claim_facts("", msgspec.json.decode(body))
+            facts = parse_resource_claim("", msgspec.json.decode(body))
             devices = () if facts.allocation is None else facts.allocation.devices
             return {
                 "devices": ", ".join(str(each.device_id) for each in devices) or "none",

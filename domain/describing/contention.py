@@ -6,7 +6,7 @@ from typing import NamedTuple
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import CPU, MEMORY
 from ganger.domain.nodes.eligibility import fits_if_empty
-from ganger.domain.state.asks import asks_of
+from ganger.domain.state.asks import refused_request_of
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -42,7 +42,7 @@ class Occupants(NamedTuple):
     started: int
 
 
-def waiting_since(state: State, record: Pod | Group) -> int | None:
+def wait_start_time(state: State, record: Pod | Group) -> int | None:
     """Return when a Pod or a group began to wait, in microseconds; None if nothing of it waits.
 
     That is when the user created it, whatever gated or refused it since: scheduling gates, missing
@@ -54,40 +54,47 @@ def waiting_since(state: State, record: Pod | Group) -> int | None:
     else:
         entity = state.entity_of_group(record.kind, record.key)
     if entity is not None:
-        return entity_waits_since(state, entity)
-    if isinstance(record, Pod) or _has_run(state, record) or _has_pods(state, record):
+        return entity_wait_start_time(state, entity)
+    if isinstance(record, Pod) or _group_has_ever_run(state, record) or _has_pods(state, record):
         return None
     return record.created_us
 
 
-def entity_waits_since(state: State, entity: Entity) -> int:
-    """Return when an entry of the queue began to wait, by the rules of `waiting_since`."""
-    first = min(pod.created_us for pod in state.pending_of(entity))
+def entity_wait_start_time(state: State, entity: Entity) -> int:
+    """Return when an entry of the queue began to wait, by the rules of `wait_start_time`."""
+    first = min(pod.created_us for pod in state.pending_pods_of(entity))
     if entity.admitted_us is not None:  # its Workload is older than the Pods that were made after an eviction
         first = min(first, entity.timestamp)
     root = None if entity.is_pod else state.group_of(entity.name)
-    return first if root is None or _has_run(state, root) else min(first, root.created_us)
+    return first if root is None or _group_has_ever_run(state, root) else min(first, root.created_us)
 
 
-def _has_run(state: State, group: Group) -> bool:
+def _group_has_ever_run(state: State, group: Group) -> bool:
     """Whether Pods of `group` are on nodes, or its condition shows that they have been."""
     started = group.condition is not None and group.condition.status == "True"
-    return started or any(state.members_of(leaf).bound for leaf in state.leaves_of(group.kind, group.key))
+    return started or any(
+        state.members_of(leaf).bound for leaf in state.leaf_group_keys(group.kind, group.key)
+    )
 
 
 def _has_pods(state: State, group: Group) -> bool:
     """Whether there are Pods of `group`, also such as have ended."""
-    leaves = set(state.leaves_of(group.kind, group.key))
+    leaves = set(state.leaf_group_keys(group.kind, group.key))
     return any(pod.group in leaves for pod in state.pods.values())
 
 
-def contention_of(state: State, entity: Entity, *, also_if_untried: bool = False) -> Contention | None:
-    """Return what `entity` competes for; None if it requests nothing, or room is not its obstacle."""
-    if entity.gate is not None or not (entity.rejected or state.others_decide or also_if_untried):
+def find_contested_resource(
+    state: State, entity: Entity, *, also_if_untried: bool = False
+) -> Contention | None:
+    """Return the resource and nodes that `entity` competes for; None if capacity is not its obstacle.
+
+    It is also None if `entity` requests nothing.
+    """
+    if entity.gate is not None or not (entity.rejected or state.is_observe_only or also_if_untried):
         return None
-    shapes = asks_of(state, entity).shapes
-    disabled = state.profile_for(state.pending_of(entity)).disabled_filters
-    nodes = [state.nodes.facts(name) for name in _nodes_for_claims(state, entity)]
+    shapes = refused_request_of(state, entity).shapes
+    disabled = state.profile_for(state.pending_pods_of(entity)).disabled_filters
+    nodes = [state.nodes.facts(name) for name in _nodes_that_satisfy_claims(state, entity)]
     usable = {
         node.name: node for node in nodes if any(fits_if_empty(node, shape, disabled) for shape in shapes)
     }
@@ -109,13 +116,13 @@ def contention_of(state: State, entity: Entity, *, also_if_untried: bool = False
     if not largest:
         return None
     return Contention(
-        entity.name, entity_waits_since(state, entity), min(largest, key=scarcity_key), frozenset(usable)
+        entity.name, entity_wait_start_time(state, entity), min(largest, key=scarcity_key), frozenset(usable)
     )
 
 
-def _nodes_for_claims(state: State, entity: Entity) -> Iterable[str]:
+def _nodes_that_satisfy_claims(state: State, entity: Entity) -> Iterable[str]:
     """The nodes on which the first refused Pod gets its volumes and devices. Room elsewhere is of no use."""
-    if not state.has_claims(list(state.pending_of(entity))):
+    if not state.has_claims(list(state.pending_pods_of(entity))):
         return state.nodes.names()
     from ganger.domain.describing.tried_pods import first_unfit_pod  # `queue` starts without the cycle
 
@@ -127,13 +134,13 @@ def _nodes_for_claims(state: State, entity: Entity) -> Iterable[str]:
     return served if len(served) < len(turn.usage) else state.nodes.names()
 
 
-def capacity_users(state: State, contention: Contention) -> list[Occupants]:
+def users_of_contested_resource(state: State, contention: Contention) -> list[Occupants]:
     """Return the gangs and Pods that use the resource that the entity lacks, the largest first."""
     found = _occupants_by_gang(state, contention, lambda pod: not pod.terminal)
     return sorted(found, key=lambda each: (-each.amount, each.started, each.subject))
 
 
-def overtakers(state: State, contention: Contention) -> list[Occupants]:
+def younger_jobs_started_first(state: State, contention: Contention) -> list[Occupants]:
     """Return the gangs and Pods that were created after the entity but started first, latest first.
 
     They took some of what it lacks. Pods that have ended count too, as long as they exist.
@@ -145,7 +152,7 @@ def overtakers(state: State, contention: Contention) -> list[Occupants]:
 def _occupants_by_gang(
     state: State, contention: Contention, counts: Callable[[Pod], bool]
 ) -> Iterator[Occupants]:
-    """The Pods for which `counts` returns True, by gang."""
+    """Sum by gang the use of the contested resource by the Pods for which `counts` returns True."""
     amounts: dict[PodShape, int] = {}
     gangs: dict[str, list[Pod]] = {}
     only = {node: frozenset([node]) for node in contention.nodes}

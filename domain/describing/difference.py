@@ -10,7 +10,7 @@ from typing import Any
 import msgspec
 
 from ganger.domain.admission.configuration.write import dump_configuration
-from ganger.domain.describing.changed_fields import binding_fields
+from ganger.domain.describing.changed_fields import claim_binding_status_fields
 from ganger.domain.describing.figures import LogMoment
 from ganger.domain.kube.resources import to_quantity
 from ganger.domain.kube.taints import format_taint
@@ -87,37 +87,39 @@ def diff_states(before: State, after: State, *, then: int, now: int) -> StateDif
     return StateDifference(
         since=LogMoment(position=before.position, time=rfc3339_micro(then)),
         until=LogMoment(position=after.position, time=rfc3339_micro(now)),
-        objects=tuple(_object_changes(before, after)),
+        objects=tuple(_diff_all_objects(before, after)),
         lanes=tuple(_queue_state_changes(before, after, then, now)),
         configuration=() if before.config == after.config else _configuration_changes(before, after),
     )
 
 
 def _configuration_changes(before: State, after: State) -> tuple[FieldChange, ...]:
-    old, new = (dict(_leaf_values(dump_configuration(state.config), "")) for state in (before, after))
+    old, new = (
+        dict(_flatten_to_path_values(dump_configuration(state.config), "")) for state in (before, after)
+    )
     return _field_changes(old, new)
 
 
-def _leaf_values(value: Any, path: str) -> Iterator[tuple[str, str]]:
+def _flatten_to_path_values(value: Any, path: str) -> Iterator[tuple[str, str]]:
     """Every value in a document that is not a list or mapping, by its path."""
     if isinstance(value, Mapping):
         for name, part in value.items():
-            yield from _leaf_values(part, f"{path}.{name}" if path else name)
+            yield from _flatten_to_path_values(part, f"{path}.{name}" if path else name)
     elif isinstance(value, list):
         for index, part in enumerate(value):
-            yield from _leaf_values(part, f"{path}[{index}]")
+            yield from _flatten_to_path_values(part, f"{path}[{index}]")
     else:
         yield path, str(value)
 
 
-def _object_changes(before: State, after: State) -> Iterator[ObjectChange]:
+def _diff_all_objects(before: State, after: State) -> Iterator[ObjectChange]:
     for kind, records, read_facets in (
         *_KINDS,
-        *map(_stored_kind_entry, sorted(before.other_objects.keys() | after.other_objects.keys())),
+        *map(_diff_readers_for_kind, sorted(before.other_objects.keys() | after.other_objects.keys())),
     ):
         old, new = records(before), records(after)
         for key in sorted(old.keys() | new.keys()):
-            change = _object_change(
+            change = _diff_one_object(
                 f"{kind}/{key}", (before, old.get(key)), (after, new.get(key)), read_facets
             )
             if change is not None:
@@ -126,12 +128,12 @@ def _object_changes(before: State, after: State) -> Iterator[ObjectChange]:
 
 Records = Mapping[str, Any]
 Side = tuple[State, Any]
-"""A State, and what it has about an object, None if the object does not exist."""
+"""A State and its record of one object, which is None if the object does not exist there."""
 FacetReader = Callable[[State, Any], Facets]
 
 
-def _object_change(subject: str, before: Side, after: Side, facets_of: FacetReader) -> ObjectChange | None:
-    """The change of one object; None if there is none."""
+def _diff_one_object(subject: str, before: Side, after: Side, facets_of: FacetReader) -> ObjectChange | None:
+    """Return how an object was created, deleted, replaced or changed; None if it is the same."""
     (then, old), (now, new) = before, after
     if isinstance(old, Pod) and old == new and then.gpu.holds.get(subject) == now.gpu.holds.get(subject):
         return None
@@ -160,7 +162,7 @@ def _field_changes(old: Facets, new: Facets) -> tuple[FieldChange, ...]:
     )
 
 
-def _pod_facets(state: State, pod: Pod) -> Facets:
+def _pod_fields_to_compare(state: State, pod: Pod) -> Facets:
     spec = pod.spec
     return _drop_empty_values(
         {
@@ -168,8 +170,8 @@ def _pod_facets(state: State, pod: Pod) -> Facets:
             "phase": pod.phase,
             "nominated": pod.nominated,
             "heldNodes": _format_held_nodes(state, pod.subject),
-            "scheduled": _format_condition(pod.condition),
-            "evicted": _format_condition(pod.disruption),
+            "scheduled": _condition_reason_or_status(pod.condition),
+            "evicted": _condition_reason_or_status(pod.disruption),
             "terminating": None if pod.deletion is None else rfc3339_micro(pod.deletion.at),
             "gates": ", ".join(spec.gates),
             "priority": str(spec.priority),
@@ -178,7 +180,7 @@ def _pod_facets(state: State, pod: Pod) -> Facets:
     )
 
 
-def _group_facets(state: State, group: Group) -> Facets:
+def _group_fields_to_compare(state: State, group: Group) -> Facets:
     is_leaf = group.kind == POD_GROUP
     least = f"min{'' if is_leaf else 'Group'}Count"
     return _drop_empty_values(
@@ -187,8 +189,8 @@ def _group_facets(state: State, group: Group) -> Facets:
             least: str(group.min_count),
             "members": _format_member_counts(state, group),
             "heldNodes": _format_held_nodes(state, group.subject),
-            "scheduled": _format_condition(group.condition),
-            "evicted": _format_condition(group.disruption),
+            "scheduled": _condition_reason_or_status(group.condition),
+            "evicted": _condition_reason_or_status(group.disruption),
             "terminating": None if group.deletion is None else rfc3339_micro(group.deletion.at),
             "priority": str(group.priority),
             "parent": group.parent,
@@ -210,7 +212,7 @@ def _format_member_counts(state: State, group: Group) -> str:
     return f"{len(members.bound)}/{members.created_count} bound"
 
 
-def _node_facets(state: State, record: NodeRecord) -> Facets:
+def _node_fields_to_compare(state: State, record: NodeRecord) -> Facets:
     facts = state.nodes.facts(record.key)
     return _drop_empty_values(
         {
@@ -225,10 +227,10 @@ def _node_facets(state: State, record: NodeRecord) -> Facets:
     )
 
 
-def _stored_object_facets(kind: str, _: State, stored: StoredObject) -> Facets:
+def _other_fields_to_compare(kind: str, _: State, stored: StoredObject) -> Facets:
     return _drop_empty_values(
         {
-            **binding_fields(kind, stored.body),
+            **claim_binding_status_fields(kind, stored.body),
             "terminating": None if stored.deletion is None else rfc3339_micro(stored.deletion.at),
             "manifest": _format_manifest_position(stored.manifest),
         }
@@ -236,23 +238,22 @@ def _stored_object_facets(kind: str, _: State, stored: StoredObject) -> Facets:
 
 
 _KINDS: tuple[tuple[str, Callable[[State], Records], FacetReader], ...] = (
-    ("Node", lambda state: state.node_records, _node_facets),
-    (COMPOSITE, lambda state: state.composites, _group_facets),
-    (POD_GROUP, lambda state: state.groups, _group_facets),
-    ("Pod", lambda state: state.pods, _pod_facets),
+    ("Node", lambda state: state.node_records, _node_fields_to_compare),
+    (COMPOSITE, lambda state: state.composites, _group_fields_to_compare),
+    (POD_GROUP, lambda state: state.groups, _group_fields_to_compare),
+    ("Pod", lambda state: state.pods, _pod_fields_to_compare),
 )
 
 
-def _stored_kind_entry(kind: str) -> tuple[str, Callable[[State], Records], FacetReader]:
-    return kind, lambda state: state.other_objects.get(kind, {}), partial(_stored_object_facets, kind)
+def _diff_readers_for_kind(kind: str) -> tuple[str, Callable[[State], Records], FacetReader]:
+    return kind, lambda state: state.other_objects.get(kind, {}), partial(_other_fields_to_compare, kind)
 
 
 def _drop_empty_values(facets: Mapping[str, str | None]) -> Facets:
     return {name: value for name, value in facets.items() if value}
 
 
-def _format_condition(condition: StatusCondition | None) -> str | None:
-    """A condition in short, without its time."""
+def _condition_reason_or_status(condition: StatusCondition | None) -> str | None:
     return None if condition is None else condition.reason or condition.status
 
 

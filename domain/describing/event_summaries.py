@@ -6,8 +6,8 @@ from typing import Any, Final
 import msgspec
 from msgspec import UNSET
 
-from ganger.domain.describing.changed_fields import binding_fields
-from ganger.domain.describing.setbacks import describe_setback
+from ganger.domain.describing.changed_fields import claim_binding_status_fields
+from ganger.domain.describing.setbacks import describe_rejection_or_pause
 from ganger.domain.devices.allocations import parse_allocation
 from ganger.domain.kube.resources import to_quantity
 from ganger.domain.kube.times import rfc3339
@@ -49,7 +49,7 @@ def summarize_event(
         case ev.GroupAttempted():
             return _describe_attempt(payload, subject, findings or payload)
         case ev.Advised():
-            return f"ganger finds: {describe_advice(payload)}{_agreement_clause(payload)}"
+            return f"ganger finds: {describe_advice(payload)}{_advice_caveat_suffix(payload)}"
         case ev.PodAdded() | ev.PodUpdated() | ev.PodDeleted():
             return _prefix_object_name("Pod", payload.key, subject, _describe_pod_change(payload, changed))
         case ev.PodBound() | ev.PodNominated() | ev.PodEvicted() | ev.BindingFailed():
@@ -60,12 +60,12 @@ def summarize_event(
             )
         case ev.NodesHeld():
             kind, _, key = payload.entity.partition("/")
-            return _prefix_object_name(kind, key, subject, _describe_hold(payload))
+            return _prefix_object_name(kind, key, subject, _describe_node_reservation(payload))
         case ev.PreemptionPaused() | ev.HoldPaused():
             kind, _, key = payload.entity.partition("/")
-            return _prefix_object_name(kind, key, subject, describe_setback(payload))
+            return _prefix_object_name(kind, key, subject, describe_rejection_or_pause(payload))
         case ev.PodStuck() | ev.NodeRefused():
-            return _prefix_object_name("Pod", payload.pod, subject, describe_setback(payload))
+            return _prefix_object_name("Pod", payload.pod, subject, describe_rejection_or_pause(payload))
         case ev.VolumeChosen(node=node, volume=volume):
             gets = f"a new volume for {node}" if volume is None else f"the volume {volume}"
             return _prefix_object_name("PersistentVolumeClaim", payload.claim, subject, f"gets {gets}")
@@ -80,7 +80,7 @@ def summarize_event(
             told = ": ".join(filter(None, (payload.reason, payload.message)))
             told = told or f"{payload.condition} is {payload.status or 'not set'}"
             author = _DISRUPTED_BY.get(payload.reason, payload.scheduler)
-            return f"{author} says{_of_object_clause(kind, key, subject)}: {told}"
+            return f"{author} says{_of_kind_name_suffix(kind, key, subject)}: {told}"
         case ev.ClusterObserved() if payload.schedules:
             return f"ganger decides for the Pods with schedulerName {' or '.join(payload.schedules)}"
         case ev.ClusterObserved() if payload.minor:
@@ -94,7 +94,7 @@ def summarize_event(
         case ev.NotUnderstood():
             return _prefix_object_name(payload.kind, payload.key, subject, f"cannot be read: {payload.error}")
         case ev.ObjectObserved() | ev.ObjectGone():
-            return _describe_observed_object(payload, subject)
+            return _describe_observed_event_or_object(payload, subject)
         case ev.SchedulerConfigured():
             return "the scheduler was configured"
         case ev.Added() | ev.Updated() | ev.Deleted():
@@ -103,7 +103,7 @@ def summarize_event(
             )
 
 
-def _describe_observed_object(payload: ev.ObjectObserved | ev.ObjectGone, subject: str) -> str:
+def _describe_observed_event_or_object(payload: ev.ObjectObserved | ev.ObjectGone, subject: str) -> str:
     kind = payload.kind.partition(".")[0]
     if isinstance(payload, ev.ObjectGone):
         gone = {"Event": "is no longer kept", "PodStatus": "shows no trouble any more"}.get(kind, "deleted")
@@ -111,7 +111,7 @@ def _describe_observed_object(payload: ev.ObjectObserved | ev.ObjectGone, subjec
     body = msgspec.json.decode(payload.object)
     if kind == "Event":
         about = body["about"]
-        of = _of_object_clause(about["kind"], f"{body['metadata']['namespace']}/{about['name']}", subject)
+        of = _of_kind_name_suffix(about["kind"], f"{body['metadata']['namespace']}/{about['name']}", subject)
         return f"{body['by'] or 'an Event'} says{of}: {body['reason']}: {body['message']}"
     if kind == "PodStatus":
         status = body["status"]
@@ -125,7 +125,6 @@ def _describe_observed_object(payload: ev.ObjectObserved | ev.ObjectGone, subjec
 
 
 def _format_status_reasons(status: dict[str, Any]) -> str:
-    """The reasons in the status of a Pod and its containers."""
     containers = (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ()))
     states = (state for each in containers for state in each.get("state", {}).values())
     reasons = dict.fromkeys(each.get("reason") for each in (status, *states))
@@ -141,7 +140,7 @@ def _prefix_object_name(kind: str, key: str, subject: str, text: str) -> str:
     return f"{kind} {name if near else key} {text}"
 
 
-def _of_object_clause(kind: str, key: str, subject: str) -> str:
+def _of_kind_name_suffix(kind: str, key: str, subject: str) -> str:
     """Return ` of Kind name`, or nothing if the object is the subject."""
     return "" if f"{kind}/{key}" == subject else f" of {kind} {key.rpartition('/')[2]}"
 
@@ -185,7 +184,7 @@ def _describe_pod_decision(payload: ev.PodBound | ev.PodNominated | ev.PodEvicte
             return f"binding to {payload.node} failed: {payload.message}"
 
 
-def _describe_hold(held: ev.NodesHeld) -> str:
+def _describe_node_reservation(held: ev.NodesHeld) -> str:
     nodes = sorted({each.node for each in held.room})
     if not nodes:
         return "no longer reserves nodes"
@@ -208,14 +207,14 @@ def _describe_object_change(payload: ev.Added | ev.Updated | ev.Deleted) -> str:
     if isinstance(payload, ev.Deleted):
         return "deleted"
     if isinstance(payload, ev.Added):
-        return f"created{_manifest_facts_clause(payload, payload.object)}"
-    text = "" if payload.object is UNSET else f"changed{_manifest_facts_clause(payload, payload.object)}"
+        return f"created{_manifest_summary_suffix(payload, payload.object)}"
+    text = "" if payload.object is UNSET else f"changed{_manifest_summary_suffix(payload, payload.object)}"
     if payload.deletion is None:
         return text
     return f"{text}, being deleted" if text else "is being deleted"
 
 
-def _manifest_facts_clause(payload: ev.Added | ev.Updated, manifest: msgspec.Raw) -> str:
+def _manifest_summary_suffix(payload: ev.Added | ev.Updated, manifest: msgspec.Raw) -> str:
     """Return a colon and the facts of a manifest that matter for scheduling; empty if there are none."""
     match ev.kind_of(payload):
         case "PodGroup":
@@ -229,7 +228,7 @@ def _manifest_facts_clause(payload: ev.Added | ev.Updated, manifest: msgspec.Raw
             return f": {', '.join([*has, *marks])}" if has or marks else ""
         case kind:
             told = "; ".join(
-                f"{name} {text}" for name, text in binding_fields(kind, manifest).items() if text
+                f"{name} {text}" for name, text in claim_binding_status_fields(kind, manifest).items() if text
             )
             return f": {told}" if told else ""
 
@@ -242,7 +241,7 @@ def _describe_attempt(attempt: ev.GroupAttempted, subject: str, findings: ev.Gro
 def describe_attempt_result(
     attempt: ev.GroupAttempted, subject: str, findings: ev.GroupAttempted, again: str = ""
 ) -> str:
-    """The outcome of an attempt, and its message for `subject`. `again` follows that of a refusal."""
+    """Describe an attempt's outcome with its message for `subject`. A refusal's is followed by `again`."""
     text = OUTCOME_LABELS.get(attempt.outcome, attempt.outcome)
     if attempt.outcome == "scheduled":
         placed = sum(group.placed for group in findings.groups if group.group.startswith("PodGroup/"))
@@ -273,7 +272,7 @@ def describe_fitting_pods(nodes: Sequence[str], waiting: int) -> str:
     return f"{pods} {by_count(number, 'fits', 'fit')} on {first_few(sorted(set(nodes)))}"
 
 
-def _agreement_clause(advice: ev.Advised) -> str:
+def _advice_caveat_suffix(advice: ev.Advised) -> str:
     if advice.not_judged:
         return f" (not checked: {', '.join(advice.not_judged)})"
     return " (its scheduler decided otherwise)" if advice.agreement == ev.DIFFERS else ""

@@ -12,7 +12,7 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 FITS_NOW = "it fits now"
-"""The start of a finding for an object that had no room when it was refused, but has room now."""
+"""The first words of a finding for a Pod or gang that was unschedulable, but would fit now."""
 
 
 def format_subject(subject: str) -> str:
@@ -543,7 +543,7 @@ class PodPlacement(ExplanationPart, frozen=True, kw_only=True):
 
 
 class Explained(Protocol):
-    """The parts of an answer that a map of nodes needs."""
+    """An explanation as the map of nodes reads it: the object, the moment, and why it waits."""
 
     @property
     def object(self) -> ObjectRef: ...

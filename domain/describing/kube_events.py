@@ -56,8 +56,6 @@ _WHOLE_CLUSTER = "cluster"
 
 
 class EventType(NamedTuple):
-    """Type, reason and action of an Event."""
-
     reason: str
     type: str
     action: str
@@ -91,7 +89,7 @@ class Preemptor(NamedTuple):
 
 
 class Occurrence(NamedTuple):
-    """Something that happened once, at a position of the log and a time (microseconds)."""
+    """One occurrence of a Kubernetes Event, at a position of the log and a time (microseconds)."""
 
     position: int
     at: int
@@ -136,7 +134,7 @@ class ClusterBefore(Protocol):
         ...
 
 
-def occurrences_of_event(event: Event, world: ClusterBefore) -> Iterator[Occurrence]:
+def kube_events_caused_by(event: Event, world: ClusterBefore) -> Iterator[Occurrence]:
     """Yield the occurrences of Kubernetes Events that `event` causes for the Pods of `world`."""
     position, at = event.position, event.at
     match event.payload:
@@ -180,7 +178,7 @@ def unplaced_pod_messages(findings: GroupAttempted) -> Iterator[tuple[str, str]]
 
 
 def truncate_note(note: str, size: int = NOTE_BYTES) -> str:
-    """Shorten `note` to `size` bytes, with an ellipsis."""
+    """Shorten the message of an Event to `size` bytes, with an ellipsis."""
     encoded = note.encode()
     if len(encoded) <= size:
         return note
@@ -197,7 +195,7 @@ class EventAggregator:
     def __init__(self) -> None:
         self._events: dict[tuple[object, ...], KubeEvent] = {}
 
-    def record(self, occurrence: Occurrence) -> None:
+    def add_occurrence(self, occurrence: Occurrence) -> None:
         """Add an occurrence that comes after all others."""
         seen = (*occurrence[2:], occurrence.at // HOUR)
         event = self._events.get(seen)
@@ -215,7 +213,7 @@ class EventAggregator:
 
 
 class WholeClusterView:
-    """A ClusterBefore with all of `state`; `attempt_at` reads an earlier attempt of the log."""
+    """Looks up the Pods of Events in the whole `state`. `attempt_at` reads an earlier attempt."""
 
     def __init__(self, state: State, attempt_at: Callable[[int], GroupAttempted]) -> None:
         self._state = state
@@ -228,20 +226,20 @@ class WholeClusterView:
         return RegardedPod(key, pod.uid, pod.spec.scheduler, pod.revision)
 
     def preemptor(self, evicted: PodEvicted, position: int) -> Preemptor:
-        """The entity, with its nominated node if it is a Pod."""
+        """Return the Pod or group that preempts, with the nominated node if it is a Pod."""
         kind, _, key = evicted.preemptor.partition("/")
         attempt = self._state.queue.entities[evicted.preemptor].last_attempt
         if kind == "Pod":
             pod = self._state.pods[key]
             return Preemptor(evicted.preemptor, pod.uid, pod.nominated, attempt)
-        return Preemptor(evicted.preemptor, self._state.groups_of(kind)[key].uid, None, attempt)
+        return Preemptor(evicted.preemptor, self._state.groups_of_kind(kind)[key].uid, None, attempt)
 
     def attempt_with_findings(self, attempt: GroupAttempted) -> GroupAttempted:
         return attempt if attempt.same_as is None else self._attempt_at(attempt.same_as)
 
 
 class OnePodView:
-    """A ClusterBefore with one Pod, computed from the events about the Pod, in the order of the log.
+    """Tracks one Pod through the log's events about it, to derive its Kubernetes Events.
 
     The report of a tree that has been incomplete for long is not among these events. After such a report, the
     resourceVersion may be older than in the whole cluster.
@@ -264,7 +262,6 @@ class OnePodView:
         """Reason and message of its condition PodScheduled if that is False."""
 
     def pod(self, key: str) -> RegardedPod | None:
-        """The Pod, if it has this key."""
         return self._pod if key == self._key else None
 
     def preemptor(self, evicted: PodEvicted, position: int) -> Preemptor:
@@ -288,34 +285,34 @@ class OnePodView:
             case PodDeleted():
                 self._pod = None
             case GroupAttempted() as attempt:
-                self._apply_attempt(self.attempt_with_findings(attempt), position)
+                self._update_unschedulable_condition(self.attempt_with_findings(attempt), position)
             case PodUpdated(key=key) | PodNominated(pod=key) | PodEvicted(pod=key):
                 if key == self._key:
-                    self._set_revision(position)
+                    self._set_pod_resource_version(position)
             case PodBound() | BindingFailed() as payload:
                 if payload.pod == self._key:
-                    self._set_revision(position)
+                    self._set_pod_resource_version(position)
                     self._refused = (
                         None if isinstance(payload, PodBound) else [SCHEDULER_ERROR, payload.message]
                     )
             case VerdictObserved(subject=subject):
                 if subject == f"Pod/{self._key}":
-                    self._set_revision(position)
+                    self._set_pod_resource_version(position)
             case PodPlaced(pod=key) | PodAssumed(pod=key):
                 if key == self._key:
-                    self._set_revision(position)
+                    self._set_pod_resource_version(position)
                     self._refused = None
             case Added() | Updated() | Deleted() | SchedulerConfigured() | NodesHeld():
                 return
             case other if isinstance(other, ClaimChange | ObservedPayload | Setback):
                 return
 
-    def _apply_attempt(self, findings: GroupAttempted, position: int) -> None:
+    def _update_unschedulable_condition(self, findings: GroupAttempted, position: int) -> None:
         for keys, *refused in pod_condition_messages(findings):
             if self._key in keys and refused != self._refused:
                 self._refused = refused
-                self._set_revision(position)
+                self._set_pod_resource_version(position)
 
-    def _set_revision(self, position: int) -> None:
+    def _set_pod_resource_version(self, position: int) -> None:
         if self._pod is not None:
             self._pod = self._pod._replace(revision=position)

@@ -8,8 +8,8 @@ from collections.abc import Container, Iterable, Iterator
 from ganger.domain.describing.figures import EntityAhead, QueuePlace
 from ganger.domain.describing.queue_listing import (
     describe_retry_trigger,
+    is_preemptor_without_backoff,
     queue_sort_key,
-    waits_without_backoff,
 )
 from ganger.domain.findings.phrase import Phrase, RefList
 from ganger.domain.kube.kinds import DEVICE_KINDS, VOLUME_KINDS
@@ -62,14 +62,14 @@ def retry_event_types(state: State, entity: Entity) -> tuple[str, ...]:
     """The types of events that can cause the next attempt; none if it is due anyway."""
     if entity.gate is not None:
         return _ungating_event_types(state, entity)
-    if state.others_decide or entity.verdict is LastOutcome.UNTRIED or state.queue.is_woken(entity):
+    if state.is_observe_only or entity.verdict is LastOutcome.UNTRIED or state.queue.is_woken(entity):
         return ()
-    own = _OWN_POD_EVENTS if entity.is_pod else (*_OWN_GROUP_EVENTS, *_CHILD_EVENTS[entity.kind])
+    own_events = _OWN_POD_EVENTS if entity.is_pod else (*_OWN_GROUP_EVENTS, *_CHILD_EVENTS[entity.kind])
     usage = _FREED_EVENTS if entity.wakes_on >= ChangeKind.FREED else ()
     move = _MOVE_EVENTS if entity.wakes_on >= ChangeKind.MOVE else ()
     rule = _RULE_EVENTS if entity.wakes_on >= ChangeKind.RULE else ()
     claim = _CLAIM_EVENTS if entity.wakes_on >= ChangeKind.CLAIM else ()
-    return tuple(dict.fromkeys((*usage, *move, *rule, *claim, *own)))
+    return tuple(dict.fromkeys((*usage, *move, *rule, *claim, *own_events)))
 
 
 def _ungating_event_types(state: State, entity: Entity) -> tuple[str, ...]:
@@ -101,14 +101,13 @@ def queue_position(state: State, entity: Entity, now: int) -> QueuePlace | None:
     before = bisect_left(active, order(entity), key=order)
     with_holds = {each.entity for each in active_reservations(state, now)}
     ahead = tuple(
-        EntityAhead(entity=each.name, because=_describe_order_reason(state, each, entity, with_holds))
+        EntityAhead(entity=each.name, because=_describe_why_ahead_in_queue(state, each, entity, with_holds))
         for each in active[: min(before, _MAX_SHOWN_AHEAD)]
     )
     return QueuePlace(place=before + 1, length=len(active), ahead=ahead)
 
 
-def _describe_order_reason(state: State, first: Entity, second: Entity, holders: Container[str]) -> str:
-    """Describe the comparison that puts `first` before `second` in the queue."""
+def _describe_why_ahead_in_queue(state: State, first: Entity, second: Entity, holders: Container[str]) -> str:
     if first.priority != second.priority:
         return f"has priority {first.priority}, this one has {second.priority}"
     if first.name in holders:
@@ -117,10 +116,12 @@ def _describe_order_reason(state: State, first: Entity, second: Entity, holders:
         return "has members on nodes, but fewer than its minimum"
     if namespaces_compete(state) and first.namespace != second.namespace:
         counted = gpus_on_contested_nodes(state)
-        used, own = (counted.get(each.namespace, 0) for each in (first, second))
+        used, used_by_second = (counted.get(each.namespace, 0) for each in (first, second))
         where = "" if counted == state.gpu.in_use else " of the contested nodes"
-        if used != own:
-            return f"its namespace uses {count_noun(used, 'GPU')}{where}, this namespace uses {own}"
+        if used != used_by_second:
+            return (
+                f"its namespace uses {count_noun(used, 'GPU')}{where}, this namespace uses {used_by_second}"
+            )
         return "its namespace uses as many GPUs, and the next job there is older"
     if first.is_first_in_namespace != second.is_first_in_namespace:
         return "replaces a lost Pod"
@@ -136,16 +137,16 @@ def _describe_order_reason(state: State, first: Entity, second: Entity, holders:
 def describe_next_attempt(state: State, entity: Entity, now: int) -> str:
     """Describe in one sentence what must happen before `entity` is tried."""
     if entity.gate is not None:
-        return _describe_gate(state, entity)
-    if state.others_decide:
-        scheduler = next(state.pending_of(entity)).spec.scheduler
+        return _describe_why_gated(state, entity)
+    if state.is_observe_only:
+        scheduler = next(state.pending_pods_of(entity)).spec.scheduler
         return f"{scheduler} decides when it is tried{' again' if entity.rejected else ''}"
     match state.queue.lane_of(entity, now):
         case Lane.ACTIVE:
             place = queue_position(state, entity, now)
             assert place is not None, "what is due has a place in line"
             return f"it is number {place.place} of {place.length} in the active queue"
-        case Lane.BACKOFF if waits_without_backoff(state, entity):
+        case Lane.BACKOFF if is_preemptor_without_backoff(state, entity):
             return f"retried {describe_retry_trigger(state, entity, now)}"
         case Lane.BACKOFF if state.queue.is_woken(entity):
             return f"it is in backoff and will be retried at {rfc3339(entity.due_us)}"
@@ -163,10 +164,10 @@ def describe_awaited_victims(state: State, victims: Iterable[str]) -> Phrase:
         return ()
     more = f" and {len(ending) - 1} more" if len(ending) > 1 else ""
     evicted = f"{more} to end, evicted at {rfc3339(min(since))}"
-    return ("it waits for ", RefList.of(ending[0].subject), evicted, *_grace_period_clause(ending))
+    return ("it waits for ", RefList.of(ending[0].subject), evicted, *_describe_termination_delay(ending))
 
 
-def _grace_period_clause(ending: Iterable[Pod]) -> Phrase:
+def _describe_termination_delay(ending: Iterable[Pod]) -> Phrase:
     """Describe the finalizers or the grace period that delay the end of Pods; empty without either."""
     deletions = [(pod, pod.deletion) for pod in ending if pod.deletion is not None]
     if blocked := [pod.subject for pod, deletion in deletions if pod.has_finalizers and not deletion.grace]:
@@ -179,7 +180,7 @@ def _grace_period_clause(ending: Iterable[Pod]) -> Phrase:
     return () if until is None else (f", grace period until {rfc3339(until)}",)
 
 
-def _describe_gate(state: State, entity: Entity) -> str:
+def _describe_why_gated(state: State, entity: Entity) -> str:
     assert entity.gate is not None
     if entity.is_pod:
         return f"it is gated: {entity.gate.text}"
@@ -190,21 +191,20 @@ def _describe_gate(state: State, entity: Entity) -> str:
         if root is not None:
             return f"its tree has no root: {entity.gate.text}"
         return f"{entity.kind} {entity.key} does not exist"
-    gated = state.waiting_pods(entity.name).gated
+    gated = state.pending_record_of(entity.name).gated
     if gated:
         of_all = count_noun(_count_tree_members(state, entity), "member")
         verb = by_count(len(gated), "has", "have")
         text = f"{len(gated)} of {of_all} {verb} scheduling gates, so the whole group waits"
         return "; ".join((text, *(f"{each} does not exist" for each in _missing_group_names(state, entity))))
     if entity.gate.plugin == "GangScheduling" and root is not None:
-        return _describe_quorum(state, root)
+        return _describe_unmet_quorum(state, root)
     if root is not None and root.kind == POD_GROUP and is_below_task_minimum(state, root):
-        return _describe_short_tasks(state, root)
+        return _describe_tasks_below_minimum(state, root)
     return f"it is gated: {entity.gate.text}"
 
 
-def _describe_short_tasks(state: State, root: Group) -> str:
-    """The tasks that have fewer Pods than their minimums."""
+def _describe_tasks_below_minimum(state: State, root: Group) -> str:
     pods = Counter(dict(state.pods[key].labels).get(TASK_LABEL) for key in state.members_of(root.key).pending)
     short = ((task, count) for task, count in root.task_minimums if pods[task] < count)
     return "; ".join(
@@ -214,11 +214,11 @@ def _describe_short_tasks(state: State, root: Group) -> str:
 
 
 def _count_tree_members(state: State, entity: Entity) -> int:
-    leaves = state.leaves_of(entity.kind, entity.key)
+    leaves = state.leaf_group_keys(entity.kind, entity.key)
     return sum(state.members_of(leaf).created_count for leaf in leaves)
 
 
-def _describe_quorum(state: State, root: Group) -> str:
+def _describe_unmet_quorum(state: State, root: Group) -> str:
     if root.kind == POD_GROUP:
         exist = f"{state.members_of(root.key).created_count} of {root.min_count} members exist"
         return "; ".join((exist, *describe_uncounted_pods(state, root)))
@@ -227,7 +227,7 @@ def _describe_quorum(state: State, root: Group) -> str:
     return f"{ready} of its {groups} child groups {verb} a quorum, it needs {root.min_count}"
 
 
-def describe_missing_parts(state: State, entity: Entity, group: Group) -> tuple[str, ...]:
+def describe_what_gate_awaits(state: State, entity: Entity, group: Group) -> tuple[str, ...]:
     """List what a gated entity lacks in or above `group`, by name or count; empty if it is not gated."""
     gate = entity.gate
     if gate is None:
@@ -235,10 +235,10 @@ def describe_missing_parts(state: State, entity: Entity, group: Group) -> tuple[
     if gate.lane is Lane.INCOMPLETE:
         return _missing_group_names(state, entity)
     if gate.plugin == "SchedulingGates":
-        gated = (pod for pod in state.pending_of(entity) if pod.spec.gates)
+        gated = (pod for pod in state.pending_pods_of(entity) if pod.spec.gates)
         return (*map(_describe_pod_gates, gated), *_missing_group_names(state, entity))
     if gate.plugin == "GangScheduling":
-        return describe_shortfall(state, group)
+        return describe_min_count_shortfall(state, group)
     return ()
 
 
@@ -248,7 +248,7 @@ def _missing_group_names(state: State, entity: Entity) -> tuple[str, ...]:
     return () if known else (f"{entity.kind} {entity.key}",)
 
 
-def describe_shortfall(state: State, group: Group) -> tuple[str, ...]:
+def describe_min_count_shortfall(state: State, group: Group) -> tuple[str, ...]:
     """Describe how many Pods, or child groups with a quorum, `group` lacks for its minimum."""
     if group.kind == POD_GROUP:
         return describe_missing_pods(group.min_count, state.members_of(group.key))

@@ -1,4 +1,4 @@
-"""The queue for people: what waits, with its queue state and place, since when, and for what."""
+"""The listing of the scheduling queue: what waits, in which state and place, since when, and for what."""
 
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -6,13 +6,13 @@ from typing import Any
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from ganger.domain.describing.contention import entity_waits_since
+from ganger.domain.describing.contention import entity_wait_start_time
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import count_noun
-from ganger.domain.state.asks import asks_of
+from ganger.domain.state.asks import refused_request_of
 from ganger.domain.state.objects import Pod
-from ganger.domain.state.pre_bind import assumed_pods, binding_blocker
+from ganger.domain.state.pre_bind import assumed_pods, find_binding_blocker
 from ganger.domain.state.queue import ChangeKind, Entity, Lane, LastOutcome
 from ganger.domain.state.state import State
 
@@ -56,7 +56,7 @@ class QueueListing(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 def list_queue(state: State, now: int) -> QueueListing:
-    """The queue of `state` at `now` (microseconds)."""
+    """List the waiting Pods and gangs at `now` (microseconds), in the order in which they are tried."""
     places: dict[Lane, int] = {}
     waiters = []
     for lane, entity in state.queue.entities_by_lane(now, queue_sort_key(state, now)):
@@ -67,15 +67,15 @@ def list_queue(state: State, now: int) -> QueueListing:
                 lane=lane,
                 place=places[lane],
                 priority=entity.priority,
-                pods=sum(1 for _ in state.pending_of(entity)),
+                pods=sum(1 for _ in state.pending_pods_of(entity)),
                 attempts=entity.attempts,
-                since=rfc3339_micro(entity_waits_since(state, entity)),
+                since=rfc3339_micro(entity_wait_start_time(state, entity)),
                 due=rfc3339_micro(entity.due_us) if lane is Lane.BACKOFF else None,
                 waits_for=describe_next_try(state, entity, lane, now),
             )
         )
     return QueueListing(
-        position=state.position, time=rfc3339_micro(now), waiters=(*_binding_entities(state), *waiters)
+        position=state.position, time=rfc3339_micro(now), waiters=(*_rows_for_assumed_pods(state), *waiters)
     )
 
 
@@ -88,14 +88,14 @@ def queue_sort_key(state: State, now: int) -> Callable[[Entity], tuple[Any, ...]
     return policy_of(state).queue_order(now)
 
 
-def _binding_entities(state: State) -> Iterator[QueuedEntity]:
+def _rows_for_assumed_pods(state: State) -> Iterator[QueuedEntity]:
     """The assumed Pods by entity, oldest first. They are ahead of all others, and need no attempt."""
     by_entity: dict[str, list[Pod]] = {}
     for pod in assumed_pods(state):
         by_entity.setdefault(state.entity_name(pod), []).append(pod)
     for place, (name, pods) in enumerate(by_entity.items(), start=1):
         first = pods[0]
-        found = binding_blocker(state, first)
+        found = find_binding_blocker(state, first)
         what = (found and found.waits_for) or "its binding"
         yield QueuedEntity(
             entity=name,
@@ -121,13 +121,13 @@ def describe_next_try(state: State, entity: Entity, lane: Lane, now: int) -> str
     match lane:
         case Lane.ACTIVE:
             return "in the order of the queue"
-        case Lane.BACKOFF if not waits_without_backoff(state, entity):
+        case Lane.BACKOFF if not is_preemptor_without_backoff(state, entity):
             return "when its backoff ends"
         case _:
             return describe_retry_trigger(state, entity, now)
 
 
-def waits_without_backoff(state: State, entity: Entity) -> bool:
+def is_preemptor_without_backoff(state: State, entity: Entity) -> bool:
     """Return True for a preemptor under the policy `gpu`, which is retried once its victims end."""
     return state.policy is not None and entity.verdict is LastOutcome.WAITING
 
@@ -146,9 +146,9 @@ def describe_retry_trigger(state: State, entity: Entity, now: int) -> str:
             return f"{when}a node is added or removed, or Pods on a suitable node change"
         case ChangeKind.CLAIM | ChangeKind.ANY:
             return f"{when}a volume, a device, a claim or a node changes, or a Pod leaves a node"
-        case ChangeKind.RULE if asks_of(state, entity).keys:
+        case ChangeKind.RULE if refused_request_of(state, entity).keys:
             return f"{when}any node changes, or any Pod on a node"
-        case ChangeKind.RULE if all(shape.peer is None for shape in asks_of(state, entity).shapes):
+        case ChangeKind.RULE if all(shape.peer is None for shape in refused_request_of(state, entity).shapes):
             return f"{when}a node is added or changed, or Pods on a suitable node change"
         case ChangeKind.RULE:
             return (
@@ -169,7 +169,7 @@ def _reserved_nodes_clause(state: State, entity: Entity, now: int) -> str:
 
 def _requested_resources_clause(state: State, entity: Entity) -> str:
     """The resources that `entity` requests, as in `CPU, memory, GPUs or a Pod slot are`."""
-    shapes = asks_of(state, entity).shapes
+    shapes = refused_request_of(state, entity).shapes
     wanted = [
         _resource_display_name(name)
         for name in sorted({name for shape in shapes for name, _ in shape.requests})

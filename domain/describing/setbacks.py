@@ -8,8 +8,8 @@ from ganger.domain.kube.times import rfc3339
 from ganger.domain.log import events as ev
 
 
-def describe_setback(setback: ev.Setback) -> str:
-    """A phrase that follows the name of the Pod or the gang. It names no other job."""
+def describe_rejection_or_pause(setback: ev.Setback) -> str:
+    """Describe a stuck or rejected Pod, or a pause, in words that follow its name. Names no other job."""
     match setback:
         case ev.PodStuck(node=node):
             why = "the node is unreachable" if setback.unreachable else "it has outlasted its grace period"
@@ -26,14 +26,14 @@ def describe_setback(setback: ev.Setback) -> str:
             return f"{what}; it reserves no nodes until {rfc3339(until)}"
 
 
-def parse_pause_end(message: str) -> str | None:
+def parse_preemption_pause_end(message: str) -> str | None:
     """Extract the end of a preemption pause from the message of a Pod or an attempt; else None."""
-    return _extract_template_argument(message, preemption_paused_text)
+    return _extract_placeholder_value(message, preemption_paused_text)
 
 
 def parse_event_pause_end(message: str) -> str | None:
     """Extract the end of the pause from the message of the Event PreemptionPaused; else None."""
-    return _extract_template_argument(message, lambda until: f"{_describe_preemption_pause(until)}.")
+    return _extract_placeholder_value(message, lambda until: f"{_describe_preemption_pause(until)}.")
 
 
 def _describe_preemption_pause(until: str) -> str:
@@ -42,11 +42,11 @@ def _describe_preemption_pause(until: str) -> str:
 
 def parse_binding_refusal(message: str) -> str | None:
     """Extract why the binding would fail, if `message` gives that as the reason to preempt nothing."""
-    return _extract_template_argument(message, futile_preemption_text)
+    return _extract_placeholder_value(message, futile_preemption_text)
 
 
-def _extract_template_argument(message: str, text: Callable[[str], str]) -> str | None:
-    """The argument with which `text` was made, if `message` contains that text."""
+def _extract_placeholder_value(message: str, text: Callable[[str], str]) -> str | None:
+    """Find the template `text` in `message`, and return the value filled into it; else None."""
     before, after = map(re.escape, text("\0").split("\0"))
     found = re.search(rf"{before}(.+?){after}(?!\w)", message)
     return None if found is None else found[1]

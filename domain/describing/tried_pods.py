@@ -12,8 +12,8 @@ from ganger.domain.scheduling.group_tree import (
     GroupOutcome,
     GroupStatus,
     PlacedPod,
-    forget_assumed,
     try_tree,
+    unassume_placed_pods,
     usage_in_domain,
 )
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
@@ -24,7 +24,7 @@ from ganger.domain.state.state import State
 
 
 class TriedPod(NamedTuple):
-    """One Pod of an attempt that is being scheduled. `usage` is the one at that moment, and changes later.
+    """One Pod during a replayed attempt, with the node `usage` of that moment (which changes later).
 
     `where` is the domain of its groups, `node` the one it got or would have got.
     """
@@ -44,13 +44,13 @@ def first_unfit_pod(state: State, entity: Entity, now: int, among: Collection[st
     if entity.gate is not None:
         return None
     try:
-        refused = (turn for turn in _try_pods_now(state, entity, now) if turn.node is None)
+        refused = (turn for turn in _simulate_attempt_pod_by_pod(state, entity, now) if turn.node is None)
         return next((turn for turn in refused if not among or turn.pod.key in among), None)
     except PluginError:
         return None
 
 
-def _try_pods_now(state: State, entity: Entity, now: int) -> Iterator[TriedPod]:
+def _simulate_attempt_pod_by_pod(state: State, entity: Entity, now: int) -> Iterator[TriedPod]:
     pods = pods_to_try(state, entity)
     usage = policy_of(state).node_usage_for(entity, pods, now)
     if not entity.is_pod:
@@ -66,8 +66,8 @@ def _try_pods_now(state: State, entity: Entity, now: int) -> Iterator[TriedPod]:
 
 
 def replay_placed_pods(outcome: GroupOutcome, usage: NodeUsage) -> Iterator[TriedPod]:
-    """The Pods that were placed in a tree that started."""
-    domains = dict(_topology_domains(outcome, ()))
+    """Yield each Pod of a group tree that was scheduled, with the node usage just before its placement."""
+    domains = dict(_chosen_domains_by_group(outcome, ()))
     for placed in outcome.placed:
         inner, where = usage, None
         for key, name in domains[f"{POD_GROUP}/{placed.pod.group}"]:
@@ -80,13 +80,13 @@ _Domains = tuple[tuple[str, str], ...]
 """Topology labels with the values that were chosen for a group and the groups above it, the root first."""
 
 
-def _topology_domains(outcome: GroupOutcome, above: _Domains) -> Iterator[tuple[str, _Domains]]:
+def _chosen_domains_by_group(outcome: GroupOutcome, above: _Domains) -> Iterator[tuple[str, _Domains]]:
     """The groups of a tree by subject, each with its topology domains."""
     key = outcome.branch.group.topology_key
     chosen = above if key is None or outcome.domain is None else (*above, (key, outcome.domain))
     yield outcome.branch.group.subject, chosen
     for child in outcome.children:
-        yield from _topology_domains(child, chosen)
+        yield from _chosen_domains_by_group(child, chosen)
 
 
 def replay_refused_tree(outcome: GroupOutcome, usage: NodeUsage, where: str | None) -> Iterator[TriedPod]:
@@ -103,19 +103,19 @@ def replay_refused_tree(outcome: GroupOutcome, usage: NodeUsage, where: str | No
         if child.succeeded:
             assumed += child.placed
             _assume_placed(child.placed, inner)
-    forget_assumed(assumed, inner)
+    unassume_placed_pods(assumed, inner)
 
 
 def _replay_leaf_group(outcome: GroupOutcome, usage: NodeUsage, where: str | None) -> Iterator[TriedPod]:
     for number, placed in enumerate(outcome.placed):
-        yield from _unfit_pods_after(outcome, number, usage, where)
+        yield from _unfit_pods_at_step(outcome, number, usage, where)
         yield TriedPod(placed.pod, placed.shape, usage, where, placed.node)
         _assume_placed([placed], usage)
-    yield from _unfit_pods_after(outcome, len(outcome.placed), usage, where)
-    forget_assumed(outcome.placed, usage)
+    yield from _unfit_pods_at_step(outcome, len(outcome.placed), usage, where)
+    unassume_placed_pods(outcome.placed, usage)
 
 
-def _unfit_pods_after(
+def _unfit_pods_at_step(
     outcome: GroupOutcome, after: int, usage: NodeUsage, where: str | None
 ) -> Iterator[TriedPod]:
     """The Pods that did not fit on any node, tried after `after` others were placed."""

@@ -43,14 +43,13 @@ class AllocatedDevice(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
 
 
 class Allocation(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, rename="camel"):
-    """`status.allocation` of a claim. A node must match one term of `node_selector`; None means all nodes."""
+    """The devices allocated to a claim. A node must match a term of `node_selector`; None: all nodes."""
 
     devices: tuple[AllocatedDevice, ...] = ()
     node_selector: tuple[SelectorTerm, ...] | None = None
 
 
 def parse_allocation(manifest: Mapping[str, Any]) -> Allocation:
-    """Parse `status.allocation` of a claim."""
     return Allocation(
         devices=tuple(map(_parse_allocated_device, (manifest.get("devices") or {}).get("results") or ())),
         node_selector=parse_node_selector(manifest),
@@ -63,8 +62,7 @@ def parse_node_selector(manifest: Mapping[str, Any]) -> tuple[SelectorTerm, ...]
     return None if selector is None else tuple(map(parse_term, selector.get("nodeSelectorTerms") or ()))
 
 
-def sorted_quantities(manifest: Mapping[str, Any] | None) -> tuple[tuple[str, str], ...]:
-    """Quantities as texts, sorted by their names."""
+def sorted_name_quantity_pairs(manifest: Mapping[str, Any] | None) -> tuple[tuple[str, str], ...]:
     return tuple(sorted((name, str(amount)) for name, amount in (manifest or {}).items()))
 
 
@@ -76,14 +74,13 @@ def _parse_allocated_device(result: Mapping[str, Any]) -> AllocatedDevice:
         device=result.get("device") or "",
         admin_access=bool(result.get("adminAccess")),
         share_id=result.get("shareID"),
-        consumed_capacity=sorted_quantities(result.get("consumedCapacity")),
+        consumed_capacity=sorted_name_quantity_pairs(result.get("consumedCapacity")),
         binding_conditions=tuple(result.get("bindingConditions") or ()),
         binding_failure_conditions=tuple(result.get("bindingFailureConditions") or ()),
     )
 
 
 def dump_allocation(allocation: Allocation) -> dict[str, Any]:
-    """Return `allocation` in the form of `status.allocation`."""
     manifest: dict[str, Any] = {"devices": {"results": list(map(_dump_allocated_device, allocation.devices))}}
     if allocation.node_selector is not None:
         manifest["nodeSelector"] = {

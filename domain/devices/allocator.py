@@ -45,7 +45,7 @@ class AllocationError(GangerError):
 
 
 class DeviceSearch:
-    """One search for unallocated `claims` on `node`. The DeviceClasses which they name must exist.
+    """A depth-first search for devices for the `claims` on `node`. Their DeviceClasses must exist.
 
     After `run` has found nothing, `requests[reached]` is the first request which cannot be served together
     with those before it, and `before` is the first way to serve those.
@@ -100,7 +100,7 @@ class DeviceSearch:
         """Raise if a claim is too large even with its smallest alternatives."""
         counted: dict[str, int] = {}
         for claim, alternatives in self.requests:
-            least = min(self._device_count(claim, request) for request in alternatives)
+            least = min(self._count_needed_devices(claim, request) for request in alternatives)
             before = counted.get(claim.key, 0)
             if before + least > MAX_DEVICES_OF_CLAIM:
                 raise AllocationError(
@@ -112,10 +112,10 @@ class DeviceSearch:
                 )
             counted[claim.key] = before + least
 
-    def _device_count(self, claim: ResourceClaimFacts, request: RequestFacts) -> int:
-        return len(self._all_matching_picks(claim, request)) if request.count is None else request.count
+    def _count_needed_devices(self, claim: ResourceClaimFacts, request: RequestFacts) -> int:
+        return len(self._picks_for_mode_all(claim, request)) if request.count is None else request.count
 
-    def _all_matching_picks(self, claim: ResourceClaimFacts, request: RequestFacts) -> list[DevicePick]:
+    def _picks_for_mode_all(self, claim: ResourceClaimFacts, request: RequestFacts) -> list[DevicePick]:
         """Return the picks for a request of mode `All`. Raises unless all pools are complete and valid."""
         if (claim.key, request.name) not in self._all:
             needed = self._all[claim.key, request.name] = []
@@ -123,10 +123,10 @@ class DeviceSearch:
                 if not (part.pool.complete and part.valid):
                     state = "invalid" if part.pool.complete else "being updated"
                     text = f"asks for all devices, but resource pool {part.pool} is currently {state}"
-                    raise _request_error(claim, request, text)
+                    raise _allocation_error_for_request(claim, request, text)
                 for pick in (DevicePick(claim, request, device) for device in part.devices):
-                    self._count_step()
-                    if self._is_selected(pick) and not self._if_unused.capacity_obstacle(pick):
+                    self._count_step_or_time_out()
+                    if self._matches_selectors(pick) and not self._if_unused.capacity_obstacle(pick):
                         needed.append(pick)
         return self._all[claim.key, request.name]
 
@@ -136,21 +136,21 @@ class DeviceSearch:
         """Push each way to serve a request on the stack of picks in turn, and yield True for it."""
         remaining = MAX_DEVICES_OF_CLAIM - sum(pick.claim is claim for pick in self._picks.stack)
         for request in alternatives:
-            if not 0 < self._device_count(claim, request) <= remaining:
+            if not 0 < self._count_needed_devices(claim, request) <= remaining:
                 continue
             if request.count is None:
-                yield from self._try_all_devices(self._all_matching_picks(claim, request))
+                yield from self._try_mode_all_request(self._picks_for_mode_all(claim, request))
             else:
                 yield from self._try_combinations(claim, request, request.count, 0)
 
-    def _try_all_devices(self, needed: Sequence[DevicePick]) -> Iterator[bool]:
+    def _try_mode_all_request(self, needed: Sequence[DevicePick]) -> Iterator[bool]:
         height = len(self._picks.stack)
         for pick in needed:
-            self._count_step()
+            self._count_step_or_time_out()
             obstacle = self._picks.in_use_obstacle(pick) or self._picks.fit_obstacle(pick)
             if isinstance(obstacle, ConstraintBroken):
                 text = f"cannot add device {pick.device.id} because a claim constraint would not be satisfied"
-                raise _request_error(pick.claim, pick.request, text)
+                raise _allocation_error_for_request(pick.claim, pick.request, text)
             if obstacle:
                 break
             self._picks.push(pick)
@@ -166,11 +166,11 @@ class DeviceSearch:
         picks = self._picks
         failed: set[Hashable] = set()
         for index in range(start, len(self.devices)):
-            self._count_step()
+            self._count_step_or_time_out()
             pick = DevicePick(claim, request, self.devices[index])
-            if failed and self._equivalence_key(pick.device) in failed:
+            if failed and self._interchangeable_device_key(pick.device) in failed:
                 continue
-            if picks.in_use_obstacle(pick) or not self._is_selected(pick) or picks.fit_obstacle(pick):
+            if picks.in_use_obstacle(pick) or not self._matches_selectors(pick) or picks.fit_obstacle(pick):
                 continue
             picks.push(pick)
             if count == 1:
@@ -180,9 +180,9 @@ class DeviceSearch:
             picks.pop()
             if count > 1 and self._has_too_few_devices(claim, request, count, index + 1):
                 return
-            failed.add(self._equivalence_key(pick.device))
+            failed.add(self._interchangeable_device_key(pick.device))
 
-    def _is_selected(self, pick: DevicePick) -> bool:
+    def _matches_selectors(self, pick: DevicePick) -> bool:
         refusal = self._picks.selector_obstacle(pick)
         if refusal is not None and refusal.error is not None:
             owner = f"class {refusal.device_class}" if refusal.device_class else f"claim {pick.claim.key}"
@@ -198,7 +198,7 @@ class DeviceSearch:
         A failed branch has asked the selectors about these devices already, so none of them fails here.
         """
         for device in self.devices[start:]:
-            self._count_step()
+            self._count_step_or_time_out()
             pick = DevicePick(claim, request, device)
             count -= not (
                 self._picks.in_use_obstacle(pick)
@@ -209,7 +209,7 @@ class DeviceSearch:
                 return False
         return True
 
-    def _equivalence_key(self, device: PublishedDevice) -> Hashable:
+    def _interchangeable_device_key(self, device: PublishedDevice) -> Hashable:
         """A value which is equal for devices that can take each other's place in every solution."""
         if self._all or not self._picks.is_unused(device):  # errors of "all" depend on the order of devices
             return device
@@ -218,13 +218,13 @@ class DeviceSearch:
             self._kinds[device] = (
                 device.counters and (device.id.pool_id, device.counters),
                 device.shared and repr(device.manifest.get("capacity")),
-                *map(self._traits_for_request, picks),
+                *map(self._obstacle_and_attributes, picks),
             )
         return self._kinds[device]
 
-    def _traits_for_request(self, pick: DevicePick) -> Hashable:
+    def _obstacle_and_attributes(self, pick: DevicePick) -> Hashable:
         """Return the obstacle and the constrained attributes of an unused device, for one request."""
-        self._count_step()
+        self._count_step_or_time_out()
         obstacle = (
             self._picks.selector_obstacle(pick)
             or self._picks.capacity_obstacle(pick)
@@ -232,14 +232,16 @@ class DeviceSearch:
         )
         return obstacle, *(pick.device.attribute(one.attribute) for one in pick.claim.spec.constraints)
 
-    def _count_step(self) -> None:
+    def _count_step_or_time_out(self) -> None:
         self._steps += 1
         if self.steps > MAX_STEPS:
             claim, alternatives = self.requests[self.reached]
             raise AllocationError(claim, alternatives[0], f"node {self._node.name}: {TIMED_OUT}")
 
 
-def _request_error(claim: ResourceClaimFacts, request: RequestFacts, text: str) -> AllocationError:
+def _allocation_error_for_request(
+    claim: ResourceClaimFacts, request: RequestFacts, text: str
+) -> AllocationError:
     return AllocationError(
         claim, request, f"claim {claim.key}, request {request.name.rpartition('/')[2]}: {text}"
     )
@@ -259,13 +261,13 @@ def attributes_read_by(specs: Iterable[ClaimedDevices], objects: DeviceObjects) 
         names.update(constraint.attribute for constraint in spec.constraints)
         for request in (one for alternatives in spec.requests for one in alternatives):
             for expression in (*objects.classes[request.device_class].selectors, *request.selectors):
-                if (read := _selector_attributes(expression)) is None:
+                if (read := _attributes_read_by_selector(expression)) is None:
                     return None
                 names |= read
     return frozenset(names | {name.rpartition("/")[2] for name in names})
 
 
-def _selector_attributes(expression: str) -> AttributeNames:
+def _attributes_read_by_selector(expression: str) -> AttributeNames:
     try:
         return compile_selector(expression).attributes_read
     except SelectorCompileError:  # the search reports it, on any device
@@ -275,10 +277,10 @@ def _selector_attributes(expression: str) -> AttributeNames:
 def node_equivalence_key(
     node: NodeFacts, read: AttributeNames, objects: DeviceObjects, usage: DeviceUsage
 ) -> Hashable:
-    """Return a key that is equal for nodes with the same outcome for claims that `read` only these."""
+    """Return a key that is equal for nodes on which allocation ends alike, given the attributes `read`."""
     key: list[Hashable] = []
-    for pool in (one.seen_from_node(node) for one in objects.pools.candidates_for_node(node.name)):
-        if any(reached := pool.reachability(node)):
+    for pool in (one.restricted_to_node_slices(node) for one in objects.pools.candidates_for_node(node.name)):
+        if any(reached := pool.reachable_flags(node)):
             rules = [name for name, rule in objects.taint_rules.items() if rule.applies_to(pool.id)]
             key.append((pool.digest(read), reached, usage.of_pool(pool.id).usage_signature, *rules))
     return tuple(key)
@@ -289,7 +291,7 @@ def node_equivalence_key(
 
 @dataclass(frozen=True)
 class UnservedRequest:
-    """The usable devices and the obstacles of `request`, if it takes each device that it can, in order.
+    """A failed device request: the devices that it could take, and the obstacle for each other one.
 
     With constraints or counters another choice may give more `usable` devices, but not enough. Later
     devices are left out if the selectors cost more than a search may.
@@ -302,7 +304,7 @@ class UnservedRequest:
 
 @dataclass(frozen=True)
 class Unallocatable:
-    """The first request which cannot be served together with those before it, or which ends in `error`.
+    """Why claims cannot be allocated: the first request that cannot be served, or that ends in `error`.
 
     `alternatives` has one entry for an `exactly` request. The devices of incomplete and invalid pools, each
     `driver/pool`, are not looked at. `served` counts the requests before it.
@@ -316,7 +318,7 @@ class Unallocatable:
     error: str | None
 
 
-def diagnose_allocation(
+def find_why_unallocatable(
     objects: DeviceObjects, usage: DeviceUsage, claims: Sequence[ResourceClaimFacts], node: NodeFacts
 ) -> Unallocatable | None:
     """Return why `claims` cannot be allocated together; None if they can. Their classes must exist."""

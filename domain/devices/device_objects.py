@@ -14,17 +14,17 @@ from ganger.domain.devices.resource_claims import (
     ClaimedDevices,
     DeviceClassFacts,
     ResourceClaimFacts,
-    device_class_facts,
     parse_claim_spec,
-    resource_claim_facts,
+    parse_device_class,
+    parse_resource_claim,
 )
 from ganger.domain.devices.resource_slices import (
     NOT_UNDERSTOOD,
     DeviceTaintRuleFacts,
     PoolId,
     PublishedDevice,
-    resource_slice_facts,
-    taint_rule_facts,
+    parse_device_taint_rule,
+    parse_resource_slice,
 )
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.taints import Taint, parse_taint
@@ -33,7 +33,7 @@ CLASS_RESOURCE_PREFIX = "deviceclass.resource.kubernetes.io/"
 
 
 class DeviceObjects:
-    """The facts of the five kinds, by key. They follow from the manifests, in whichever order those come."""
+    """The parsed DRA objects of a cluster, by key. The order in which they are added does not matter."""
 
     def __init__(self) -> None:
         self.classes: dict[str, DeviceClassFacts] = {}
@@ -46,21 +46,20 @@ class DeviceObjects:
         """The ResourceSlices whose devices are not known."""
 
     def put(self, kind: str, key: str, manifest: Mapping[str, Any]) -> None:
-        """Add or replace an object."""
         match kind:
             case "DeviceClass":
-                self.classes[key] = device_class_facts(key, manifest)
+                self.classes[key] = parse_device_class(key, manifest)
             case "ResourceClaim":
-                self._put_claim(resource_claim_facts(key, manifest))
+                self._put_claim(parse_resource_claim(key, manifest))
             case "ResourceClaimTemplate":
                 self.templates[key] = parse_claim_spec((manifest.get("spec") or {}).get("spec") or {})
             case "ResourceSlice":
-                self.pools.put(resource_slice_facts(key, manifest))
+                self.pools.put(parse_resource_slice(key, manifest))
                 self.not_understood -= {key}
                 if NOT_UNDERSTOOD in ((manifest.get("metadata") or {}).get("annotations") or ()):
                     self.not_understood |= {key}
             case "DeviceTaintRule":
-                self.taint_rules[key] = taint_rule_facts(manifest)
+                self.taint_rules[key] = parse_device_taint_rule(manifest)
             case _:
                 raise ValueError(f"{kind} is no kind for devices")
 
@@ -109,7 +108,7 @@ class DeviceObjects:
             if rule.applies_to(device.id):
                 yield rule.taint, name
 
-    def class_for_resource(self, resource: str) -> DeviceClassFacts | None:
+    def class_for_extended_resource(self, resource: str) -> DeviceClassFacts | None:
         """The DeviceClass which serves an extended resource: the newest, then the first by name."""
         if resource.startswith(CLASS_RESOURCE_PREFIX):
             return self.classes.get(resource.removeprefix(CLASS_RESOURCE_PREFIX))

@@ -10,7 +10,7 @@ from ganger.domain.kube.taints import Taint
 
 
 class NotSelected(msgspec.Struct, frozen=True):
-    """Selector number `index` is false, or fails with `error`. Without `device_class` it is the request's."""
+    """A device fails selector number `index` of `device_class` (None: of the request), maybe by `error`."""
 
     device_class: str | None
     index: int
@@ -19,13 +19,13 @@ class NotSelected(msgspec.Struct, frozen=True):
 
 
 class DeviceInUse(msgspec.Struct, frozen=True):
-    """`claims` use the device, or are claims of the same Pod which need it too. They are sorted keys."""
+    """A device is taken by `claims` (sorted keys), which may be other claims of the same Pod."""
 
     claims: tuple[str, ...]
 
 
 class CapacityShort(msgspec.Struct, frozen=True):
-    """Only the quantity `free` of a capacity is left. It is None if the device has no such capacity."""
+    """A device has only `free` left of a capacity; `free` is None if it has no such capacity."""
 
     capacity: str
     needed: str
@@ -55,7 +55,7 @@ class DeviceTainted(msgspec.Struct, frozen=True):
 
 
 class ConstraintBroken(msgspec.Struct, frozen=True):
-    """The `value` of the attribute conflicts with that of a chosen device. None means that it is missing."""
+    """A device's attribute `value` (None: missing) breaks a matchAttribute or distinctAttribute rule."""
 
     constraint: ConstraintFacts
     value: str | None

@@ -44,20 +44,24 @@ class DevicePick(NamedTuple):
     device: PublishedDevice
 
     @property
-    def consumed_share(self) -> dict[str, str | None]:
-        """The `share_consumption` of each capacity, sorted.
+    def consumed_by_capacity_name(self) -> dict[str, str | None]:
+        """The quantity that this pick takes of each capacity, sorted; None where that is forbidden.
 
         Of a whole device it is what the request names.
+
+        For a device that is not shared, these are the quantities that the request names.
         """
         requested = dict(self.request.capacity)
         if not self.device.shared:
             return {**requested}
         capacities = sorted((self.device.manifest.get("capacity") or {}).items())
-        return {name: share_consumption(capacity, requested.get(name)) for name, capacity in capacities}
+        return {
+            name: capacity_consumed_by_share(capacity, requested.get(name)) for name, capacity in capacities
+        }
 
 
 class DevicePicks:
-    """A stack of picks for the claims of one Pod on `node`, on top of `usage`."""
+    """The devices chosen so far for one Pod's claims on `node`, as a stack on top of `usage`."""
 
     def __init__(
         self, objects: DeviceObjects, usage: DeviceUsage, node: NodeFacts, picks: Iterable[DevicePick] = ()
@@ -107,10 +111,10 @@ class DevicePicks:
         """Return the first selector that is not true: those of the class, then those of the request."""
         key = pick.request, pick.device
         if key not in self._refusals:
-            self._refusals[key] = self._run_selectors(pick)
+            self._refusals[key] = self._find_failing_selector(pick)
         return self._refusals[key]
 
-    def _run_selectors(self, pick: DevicePick) -> NotSelected | None:
+    def _find_failing_selector(self, pick: DevicePick) -> NotSelected | None:
         device_class = self._objects.classes[pick.request.device_class]
         for owner, selectors in ((device_class.name, device_class.selectors), (None, pick.request.selectors)):
             for index, expression in enumerate(selectors):
@@ -121,7 +125,7 @@ class DevicePicks:
         return None
 
     def fit_obstacle(self, pick: DevicePick) -> DeviceObstacle | None:
-        """The first obstacle for a device which is selected and not in use."""
+        """Return the first obstacle by counters, taints, constraints or capacity; else None."""
         return (
             self._counter_obstacle(pick.device)
             or self.taint_obstacle(pick)
@@ -136,7 +140,7 @@ class DevicePicks:
         for name, requested in pick.request.capacity:
             if name not in capacities:
                 return CapacityShort(name, requested, None)
-        for name, needed in pick.consumed_share.items():
+        for name, needed in pick.consumed_by_capacity_name.items():
             if needed is None:
                 return ShareNotAllowed(name)
             total = capacities[name].get("value") or 0
@@ -147,7 +151,7 @@ class DevicePicks:
 
     def _consumed_capacity(self, device: PublishedDevice, capacity: str) -> Fraction:
         shares = self._by_device.get(device, ()) if device.shared else ()
-        picked = sum(parse_quantity(pick.consumed_share[capacity] or 0) for pick in shares)
+        picked = sum(parse_quantity(pick.consumed_by_capacity_name[capacity] or 0) for pick in shares)
         return self._usage.consumed_capacity(device.id, capacity) + picked
 
     def taint_obstacle(self, pick: DevicePick) -> DeviceTainted | None:
@@ -198,7 +202,7 @@ class DevicePicks:
     def _free_counters(self, device: PublishedDevice) -> dict[CounterId, Fraction]:
         """Return the remaining counters of the pool of `device`."""
         if device.id.pool_id not in self._counters:
-            pool = self._objects.pools.get(device.id.pool_id).seen_from_node(self._node)
+            pool = self._objects.pools.get(device.id.pool_id).restricted_to_node_slices(self._node)
             free = self._counters[pool.id] = dict(pool.counters)
             allocated = (one for one in pool.devices if self._usage.users_of(one.id))
             for counter, amount in (consumed for one in allocated for consumed in one.counters):
@@ -206,18 +210,18 @@ class DevicePicks:
         return self._counters[device.id.pool_id]
 
 
-def allocation_for(claim: str, picks: Iterable[DevicePick], node: str) -> Allocation:
+def build_claim_allocation(claim: str, picks: Iterable[DevicePick], node: str) -> Allocation:
     """The allocation of the claim with the key `claim`, from a solution for `node`."""
     own = [pick for pick in picks if pick.claim.key == claim]
     return Allocation(
         devices=tuple(map(_to_allocated_device, own)),
-        node_selector=_node_selector([pick.device for pick in own], node),
+        node_selector=_node_selector_for_devices([pick.device for pick in own], node),
     )
 
 
 def _to_allocated_device(pick: DevicePick) -> AllocatedDevice:
     device = pick.device
-    share = pick.consumed_share if device.shared else {}
+    share = pick.consumed_by_capacity_name if device.shared else {}
     return AllocatedDevice(
         request=pick.request.name,
         driver=device.id.driver,
@@ -237,7 +241,9 @@ def _share_id(pick: DevicePick) -> str:
     return unpack_uid(hashlib.sha256(share.encode()).digest()[:16])
 
 
-def _node_selector(devices: Sequence[PublishedDevice], node: str) -> tuple[SelectorTerm, ...] | None:
+def _node_selector_for_devices(
+    devices: Sequence[PublishedDevice], node: str
+) -> tuple[SelectorTerm, ...] | None:
     """The nodes which can use all of `devices`. The API allows one term in the selector of each."""
     if any(device.reach.node_name or device.manifest.get("bindsToNode") for device in devices):
         return (SelectorTerm(labels=(), fields=(equals_requirement(NODE_NAME_FIELD, node),)),)
@@ -250,7 +256,7 @@ def _node_selector(devices: Sequence[PublishedDevice], node: str) -> tuple[Selec
 # How much of the capacity of a device a request consumes. Source: KEP-5075.
 
 
-def share_consumption(capacity: Mapping[str, Any], requested: str | None) -> str | None:
+def capacity_consumed_by_share(capacity: Mapping[str, Any], requested: str | None) -> str | None:
     """The quantity that a share takes of one `capacity`; None if its `requestPolicy` forbids the request.
 
     A request is rounded up to what the policy allows. Without one, a share takes the default, or else all.
@@ -294,12 +300,12 @@ def _evaluate_selector(expression: str, device: PublishedDevice) -> tuple[bool |
         selector = compile_selector(expression)
     except SelectorCompileError as error:
         return f"CEL compile error: {error}", len(expression)
-    view = selector_view(device)
+    view = device_view_for_selectors(device)
     try:
         return selector.matches(view), selector.cost_in_steps(view)
     except SelectorRuntimeError as error:
         return f"CEL runtime error: {error}", selector.cost_in_steps(view)
 
 
-def selector_view(device: PublishedDevice) -> DeviceView:
+def device_view_for_selectors(device: PublishedDevice) -> DeviceView:
     return device_view(device.id.driver, device.manifest)

@@ -41,7 +41,7 @@ class PoolOnNode(NamedTuple):
 
 
 class DevicePool:
-    """The slices of the newest generation of a pool, by name. It is `complete` if all have been published."""
+    """A DRA resource pool: its newest slices, sorted by name. It is `complete` if all are published."""
 
     def __init__(self, pool_id: PoolId, slices: Collection[ResourceSliceFacts]) -> None:
         generation = max(one.generation for one in slices)
@@ -64,7 +64,7 @@ class DevicePool:
 
     @cached_property
     def _has_valid_counters(self) -> bool:
-        """No two counter sets have one name, and no device consumes an unknown counter."""
+        """Whether the names of counter sets are unique, and devices consume only counters that exist."""
         names = [counter_set.get("name") for one in self.slices for counter_set in one.counter_sets]
         consumed = (counter for device in self.devices for counter, _ in device.counters)
         return len(set(names)) == len(names) and all(counter in self.counters for counter in consumed)
@@ -84,7 +84,7 @@ class DevicePool:
     def is_local_to(self, node: str) -> bool:
         return all(reach.node_name == node for one in self._published for reach in one.node_reaches)
 
-    def seen_from_node(self, node: NodeFacts) -> "DevicePool":
+    def restricted_to_node_slices(self, node: NodeFacts) -> "DevicePool":
         """Return the slices that reach `node` if they form a complete pool, as Kubernetes does; else self."""
         if self.complete and len(self.slices) == len(self._published):
             return self
@@ -96,7 +96,7 @@ class DevicePool:
             self._parts[names] = DevicePool(self.id, near)
         return self._parts[names] if near and self._parts[names].complete else self
 
-    def reachability(self, node: NodeFacts) -> tuple[bool, ...]:
+    def reachable_flags(self, node: NodeFacts) -> tuple[bool, ...]:
         """Whether `node` can use each slice, or each device of a slice whose devices have their own reach."""
         return tuple([reach.includes_node(node) for reach in self._reaches])
 
@@ -118,9 +118,9 @@ class DevicePool:
             digest = self._digests[read] = hashlib.sha256(content).digest()
         return digest
 
-    def usable_on_node(self, node: NodeFacts) -> PoolOnNode | None:
+    def devices_usable_on_node(self, node: NodeFacts) -> PoolOnNode | None:
         """Return the devices that `node` can use; None if no slice reaches it."""
-        if not any(self.reachability(node)):
+        if not any(self.reachable_flags(node)):
             return None
         usable: list[PublishedDevice] = []
         listed: list[PublishedDevice] = []
@@ -201,7 +201,7 @@ class Pools:
         """The nodes that slices name, in no certain order. None stands for slices that select nodes."""
         return list(self._by_node)
 
-    def nodes_of_pool(self, slice_name: str) -> set[str | None]:
+    def nodes_of_slice_pool(self, slice_name: str) -> set[str | None]:
         """Return the nodes that the pool of a slice names, as `node_names` does; empty for an unknown
         slice.
         """
@@ -222,7 +222,7 @@ class Pools:
         found = [
             part
             for pool in self.candidates_for_node(node.name)
-            if (part := pool.seen_from_node(node).usable_on_node(node)) is not None
+            if (part := pool.restricted_to_node_slices(node).devices_usable_on_node(node)) is not None
         ]
         return sorted(found, key=lambda part: part.has_binding_conditions)
 

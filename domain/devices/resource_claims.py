@@ -5,7 +5,12 @@ from typing import Any
 
 import msgspec
 
-from ganger.domain.devices.allocations import AllocatedDevice, Allocation, parse_allocation, sorted_quantities
+from ganger.domain.devices.allocations import (
+    AllocatedDevice,
+    Allocation,
+    parse_allocation,
+    sorted_name_quantity_pairs,
+)
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.node_selectors import selects_node
 from ganger.domain.kube.taints import Toleration, parse_toleration
@@ -46,7 +51,7 @@ class RequestFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=True, c
 
 
 class ConstraintFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=True):
-    """The devices of `requests`, or of all if there are none, have equal or `distinct` values."""
+    """A claim's rule that the devices of `requests` (empty: all) have equal or `distinct` attributes."""
 
     attribute: str
     distinct: bool = False
@@ -58,7 +63,7 @@ class ConstraintFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=True
 
 
 class ClaimedDevices(msgspec.Struct, frozen=True, kw_only=True, array_like=True, cache_hash=True):
-    """`spec.devices` of a claim. Each of `requests` is its alternatives in order: one for `exactly`."""
+    """The parsed `spec.devices` of a claim. Each request is a tuple of its alternatives, in order."""
 
     requests: tuple[tuple[RequestFacts, ...], ...] = ()
     constraints: tuple[ConstraintFacts, ...] = ()
@@ -101,8 +106,8 @@ class ResourceClaimFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=T
         return () if self.allocation is None else self.allocation.devices
 
     @property
-    def pending_condition(self) -> tuple[str, str] | None:
-        """The first binding condition which is not among `true_conditions`."""
+    def pending_binding_condition(self) -> tuple[str, str] | None:
+        """The first binding condition that the driver has not yet reported as True, with its device."""
         needed = ((str(one.device_id), name) for one in self.devices for name in one.binding_conditions)
         return next((condition for condition in needed if condition not in self.true_conditions), None)
 
@@ -117,7 +122,7 @@ class ResourceClaimFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=T
         return terms is None or selects_node(terms, node.name, node.labels)
 
 
-def device_class_facts(name: str, manifest: Mapping[str, Any]) -> DeviceClassFacts:
+def parse_device_class(name: str, manifest: Mapping[str, Any]) -> DeviceClassFacts:
     spec = manifest.get("spec") or {}
     return DeviceClassFacts(
         name=name,
@@ -127,7 +132,7 @@ def device_class_facts(name: str, manifest: Mapping[str, Any]) -> DeviceClassFac
     )
 
 
-def resource_claim_facts(key: str, manifest: Mapping[str, Any]) -> ResourceClaimFacts:
+def parse_resource_claim(key: str, manifest: Mapping[str, Any]) -> ResourceClaimFacts:
     metadata, status = manifest["metadata"], manifest.get("status") or {}
     allocation = status.get("allocation")
     owners = (
@@ -154,12 +159,12 @@ def resource_claim_facts(key: str, manifest: Mapping[str, Any]) -> ResourceClaim
 def parse_claim_spec(spec: Mapping[str, Any]) -> ClaimedDevices:
     devices = spec.get("devices") or {}
     return ClaimedDevices(
-        requests=tuple(map(_parse_alternatives, devices.get("requests") or ())),
+        requests=tuple(map(_parse_request_alternatives, devices.get("requests") or ())),
         constraints=tuple(map(_parse_constraint, devices.get("constraints") or ())),
     )
 
 
-def _parse_alternatives(request: Mapping[str, Any]) -> tuple[RequestFacts, ...]:
+def _parse_request_alternatives(request: Mapping[str, Any]) -> tuple[RequestFacts, ...]:
     name = request.get("name") or ""
     if listed := request.get("firstAvailable"):
         return tuple(_parse_request(f"{name}/{one.get('name')}", one) for one in listed)
@@ -173,7 +178,7 @@ def _parse_request(name: str, manifest: Mapping[str, Any]) -> RequestFacts:
         count=None if manifest.get("allocationMode") == "All" else manifest.get("count") or 1,
         selectors=_selector_expressions(manifest),
         tolerations=tuple(map(parse_toleration, manifest.get("tolerations") or ())),
-        capacity=sorted_quantities((manifest.get("capacity") or {}).get("requests")),
+        capacity=sorted_name_quantity_pairs((manifest.get("capacity") or {}).get("requests")),
         admin_access=bool(manifest.get("adminAccess")),
     )
 
@@ -214,8 +219,8 @@ class ClaimEntry(msgspec.Struct, frozen=True, gc=False, array_like=True):
     template: str | None = None
 
 
-def claim_entries(spec: Mapping[str, Any]) -> tuple[ClaimEntry, ...]:
-    """The entries in the `spec` of a Pod or a PodGroup."""
+def parse_claim_entries(spec: Mapping[str, Any]) -> tuple[ClaimEntry, ...]:
+    """Parse `spec.resourceClaims` of a Pod or a PodGroup."""
     return tuple(
         ClaimEntry(one.get("name") or "", one.get("resourceClaimName"), one.get("resourceClaimTemplateName"))
         for one in spec.get("resourceClaims") or ()

@@ -33,7 +33,7 @@ class NodeReach(msgspec.Struct, frozen=True, array_like=True):
 
 
 class ResourceSliceFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=True):
-    """One part of a pool. `reach` is None if each device has its own.
+    """A parsed ResourceSlice. `reach`, the nodes that can use it, is None if each device has its own.
 
     `devices` and `counter_sets` are as the driver wrote them. They are read when a claim needs the pool.
     """
@@ -48,29 +48,29 @@ class ResourceSliceFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=T
 
     @property
     def node_reaches(self) -> list[NodeReach]:
-        """The reach of the slice, or else that of each of its devices."""
+        """The nodes that can use the slice, or else those for each of its devices."""
         return [self.reach] if self.reach else list(map(parse_node_reach, self.devices))
 
     @property
     def node_names(self) -> set[str | None]:
-        """The nodes which it names, and None if it reaches nodes in another way."""
+        """The node names in the slice, and None if it uses a selector or `allNodes`."""
         return {reach.node_name for reach in self.node_reaches}
 
 
 class DeviceTaintRuleFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=True):
-    """Adds `taint` to devices. `selector` is driver, pool and name, each None for any; None selects none."""
+    """A parsed DeviceTaintRule. `selector` is driver, pool and name (each None for any); None: no device."""
 
     taint: Taint
     selector: tuple[str | None, str | None, str | None] | None
 
     def applies_to(self, named: PoolId | DeviceId) -> bool:
-        """Whether it selects a device, or may select some in a pool."""
+        """Whether the rule selects a device, or may select some devices of a pool."""
         return self.selector is not None and all(
             wanted in (None, actual) for wanted, actual in zip(self.selector, named, strict=False)
         )
 
 
-def resource_slice_facts(name: str, manifest: Mapping[str, Any]) -> ResourceSliceFacts:
+def parse_resource_slice(name: str, manifest: Mapping[str, Any]) -> ResourceSliceFacts:
     spec = manifest.get("spec") or {}
     pool = spec.get("pool") or {}
     return ResourceSliceFacts(
@@ -85,13 +85,13 @@ def resource_slice_facts(name: str, manifest: Mapping[str, Any]) -> ResourceSlic
 
 
 def parse_node_reach(manifest: Mapping[str, Any]) -> NodeReach:
-    """The reach of the `spec` of a slice, or of a device."""
+    """Parse `nodeName`, `nodeSelector` and `allNodes` of a slice's spec or of a device."""
     return NodeReach(
         manifest.get("nodeName") or None, parse_node_selector(manifest), bool(manifest.get("allNodes"))
     )
 
 
-def taint_rule_facts(manifest: Mapping[str, Any]) -> DeviceTaintRuleFacts:
+def parse_device_taint_rule(manifest: Mapping[str, Any]) -> DeviceTaintRuleFacts:
     spec = manifest["spec"]
     chosen = spec.get("deviceSelector")
     return DeviceTaintRuleFacts(

@@ -12,7 +12,7 @@ from ganger.domain.findings.phrase import Ref
 
 
 def kubectl(*words: str, namespace: str = "") -> str:
-    """Any command: `kubectl("create", "serviceaccount", name, namespace="team")`."""
+    """Return the shell-quoted text of a kubectl command with these `words`."""
     return shlex.join(("kubectl", *words, *(("-n", namespace) if namespace else ())))
 
 
@@ -32,7 +32,7 @@ def kubectl_patch(ref: Ref, patch: Mapping[str, Any], *, group: str = "") -> str
 
 
 def kubectl_set_field(ref: Ref, path: Sequence[str | int], value: object, *, group: str = "") -> str:
-    """Set the field at `path`, or remove it with None. Within a list, the field must exist already."""
+    """Return the command that sets the field at `path`, or removes it for None. In a list, it must exist."""
     if any(isinstance(step, int) for step in path):
         step = {"op": "remove"} if value is None else {"op": "replace", "value": value}
         return kubectl_on_object(
@@ -52,7 +52,7 @@ def kubectl_set_field(ref: Ref, path: Sequence[str | int], value: object, *, gro
 def kubectl_replace_fields(
     ref: Ref, values: Mapping[tuple[str | int, ...], object], *, group: str = ""
 ) -> str:
-    """Set several fields, which exist already, in one request. `values` are by path."""
+    """Return the command that replaces several existing fields at once. `values` are by path."""
     steps = [{"op": "replace", "path": _json_pointer(path), "value": value} for path, value in values.items()]
     return kubectl_on_object("patch", ref, "--type=json", "-p", _compact_json(steps), group=group)
 

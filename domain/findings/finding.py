@@ -143,7 +143,7 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     is_detail: bool = False
 
     @property
-    def is_not_enough(self) -> bool:
+    def leaves_job_blocked(self) -> bool:
         return bool(self.remains) and not self.then_waits
 
 
@@ -172,7 +172,7 @@ class Coded:
 
 
 class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
-    """One cause. `code` is stable, begins with the stage, and has an entry in docs/causes.md.
+    """One reason why a job has not started. Its stable `code` has an entry in docs/causes.md.
 
     `summary` says what happens, in a few words: `2 of its 4 Pods cannot be created`. `clauses` say why, one
     fact each. `objects` are the objects that it concerns, besides those in the clauses. `agrees` is whether
@@ -220,7 +220,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
             gap = " " if _ends_with_colon(clause) else "; "
         return tuple(words)
 
-    def with_early_clauses(self, more: Iterable[Phrase]) -> "Finding":
+    def with_clauses_after_first(self, more: Iterable[Phrase]) -> "Finding":
         """This finding with `more` after its first fact, since a short answer cuts the last clauses."""
         place = 2 if self.clauses and _ends_with_colon(self.clauses[0]) else 1
         return msgspec.structs.replace(self, clauses=(*self.clauses[:place], *more, *self.clauses[place:]))
@@ -235,7 +235,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
         return self.status in (Effect.BLOCKS, Effect.WOULD_BLOCK)
 
     @property
-    def is_shortage(self) -> bool:
+    def lacks_what_others_use(self) -> bool:
         """Whether the job lacks something that other jobs have, so that their end may be enough."""
         return self.needs_change and bool(self.is_used_by_others) and self.agrees is not False
 

@@ -77,49 +77,57 @@ def ranked_remedies(findings: Sequence[Finding], fitting: frozenset[str] = froze
     for finding in findings:
         needless = SHRINKING_KINDS - fitting if finding.is_about_capacity else frozenset()
         for each in finding.remedies:
-            is_detail = each.is_not_enough or _is_futile_stop(each) or _has_kind(each, needless)
-            is_detail |= can_wait and _stops_work(each) and _has_kind(each, _DELETING_KINDS)
+            is_detail = (
+                each.leaves_job_blocked
+                or _stops_work_but_rivals_gain(each)
+                or _is_any_remedy_kind(each, needless)
+            )
+            is_detail |= can_wait and _stops_running_work(each) and _is_any_remedy_kind(each, _DELETING_KINDS)
             remedies.append(replace(each, is_detail=is_detail))
     remedies.sort(key=lambda each: _remedy_sort_key(each, fitting))
     if not all(each.is_detail for each in remedies):
         return remedies
     # With nothing better, the answer shows what is not enough, or else a smaller job.
-    shown = [each for each in remedies if not _is_futile_stop(each)]
-    return [*(replace(each, is_detail=False) for each in shown), *filter(_is_futile_stop, remedies)]
+    shown = [each for each in remedies if not _stops_work_but_rivals_gain(each)]
+    return [
+        *(replace(each, is_detail=False) for each in shown),
+        *filter(_stops_work_but_rivals_gain, remedies),
+    ]
 
 
-def _has_kind(remedy: Remedy, kinds: frozenset[str]) -> bool:
+def _is_any_remedy_kind(remedy: Remedy, kinds: frozenset[str]) -> bool:
     return not kinds.isdisjoint(remedy.kind.split("+"))
 
 
-def _is_futile_stop(remedy: Remedy) -> bool:
-    """Return True if `remedy` stops work, and another job can then take the room."""
-    return bool(remedy.rivals) and _stops_work(remedy) and remedy.kind != WAIT_FOR_JOBS
+def _stops_work_but_rivals_gain(remedy: Remedy) -> bool:
+    """Return True if `remedy` stops running Pods, but another waiting job can take the freed nodes."""
+    return bool(remedy.rivals) and _stops_running_work(remedy) and remedy.kind != WAIT_FOR_JOBS
 
 
-def _stops_work(remedy: Remedy) -> bool:
+def _stops_running_work(remedy: Remedy) -> bool:
     return (
-        bool(remedy.evicts or remedy.loses or _has_kind(remedy, _DELETING_KINDS)) and not remedy.stops_no_work
+        bool(remedy.evicts or remedy.loses or _is_any_remedy_kind(remedy, _DELETING_KINDS))
+        and not remedy.stops_no_work
     )
 
 
 def _remedy_sort_key(remedy: Remedy, fitting: frozenset[str]) -> tuple[int, ...]:
-    harm, stops = harm_of(remedy), _stops_work(remedy)
+    harm, stops = harm_of(remedy), _stops_running_work(remedy)
     leads = (
         remedy.stops_no_work,
         harm is Harm.AS_MEANT and not stops,
         remedy.stops_overtaking,
         remedy.kind == WAIT_FOR_JOBS,
         remedy.is_exact_repair,
-        _has_kind(remedy, fitting) and not stops,
+        _is_any_remedy_kind(remedy, fitting) and not stops,
         True,
     )
     return (
         remedy.is_detail,
-        remedy.is_not_enough,
+        remedy.leaves_job_blocked,
         leads.index(True),
         stops,
-        stops and _has_kind(remedy, _DELETING_KINDS),
+        stops and _is_any_remedy_kind(remedy, _DELETING_KINDS),
         harm is Harm.LIFTS_POLICY,
         harm >= Harm.OTHER_PLACE or remedy.kind == USE_GPU_POLICY,
         not (remedy.proved or remedy.then_waits),

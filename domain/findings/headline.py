@@ -11,12 +11,12 @@ _RANKS: Final = {effect: rank for rank, effect in enumerate(Effect)}
 
 
 def sort_headline_first(findings: Iterable[Finding]) -> list[Finding]:
-    """`findings` with the gravest first, causes before results, and otherwise in their order.
+    """Sort `findings`: the gravest first, causes before their results, and otherwise in their order.
 
     The first is the headline. `results_from` and `repeats` retain only the codes that are among them.
     """
     every = list(findings)
-    related = (_resolve_related_codes(finding, every) for finding in every)
+    related = (_prune_cause_and_repeat_codes(finding, every) for finding in every)
     return sorted(related, key=lambda finding: (_RANKS[finding.status], bool(finding.results_from)))
 
 
@@ -24,7 +24,7 @@ def _is_cause_of(other: Finding, finding: Finding) -> bool:
     return other.code in finding.results_from or (other.is_blocking and other.stage in finding.results_from)
 
 
-def _resolve_related_codes(finding: Finding, findings: Sequence[Finding]) -> Finding:
+def _prune_cause_and_repeat_codes(finding: Finding, findings: Sequence[Finding]) -> Finding:
     if not (finding.results_from or finding.repeats):
         return finding
     alike = (each for each in findings if each.resource == finding.resource)

@@ -20,7 +20,7 @@ CROSS_NAMESPACE_KINDS: Final = frozenset(
 
 
 class Ref(msgspec.Struct, frozen=True, order=True):
-    """An object. `namespace` is empty for a cluster-wide kind."""
+    """A reference to a Kubernetes object. `namespace` is empty for a cluster-wide kind."""
 
     kind: str
     namespace: str
@@ -43,7 +43,7 @@ class Ref(msgspec.Struct, frozen=True, order=True):
 
 
 class Private(msgspec.Struct, frozen=True):
-    """`text` for a reader who may see the object it is `about`, such as its selector. Else `otherwise`."""
+    """A `text` that is shown only to a reader who may see the object `about`. Others get `otherwise`."""
 
     about: Ref
     text: str
@@ -64,7 +64,7 @@ Phrase: TypeAlias = tuple[str | Ref | Private | RefList, ...]
 """Parts that are joined without a gap. A message of another program is never a part."""
 
 
-def sees_all(subject: str) -> bool:
+def always_visible(subject: str) -> bool:
     return True
 
 
@@ -72,7 +72,7 @@ class Audience(NamedTuple):
     """The reader of a phrase: the `namespace` that was asked about, and the subjects that it `sees`."""
 
     namespace: str = ""
-    sees: Callable[[str], bool] = sees_all
+    sees: Callable[[str], bool] = always_visible
 
     @classmethod
     def for_tenant(cls, namespace: str) -> "Audience":
@@ -90,8 +90,8 @@ class Audience(NamedTuple):
         return "".join(map(self._render_part, phrase))
 
     def mask_subject(self, subject: str) -> str:
-        """Return `subject` for a field of JSON, with only its kind and form if it is hidden."""
-        return subject if self.sees(subject) else mask_names(subject)
+        """Return `Kind/namespace/name`, with the names replaced by `***` if this reader may not see it."""
+        return subject if self.sees(subject) else mask_namespace_and_name(subject)
 
     def _render_part(self, part: str | Ref | Private | RefList) -> str:
         if isinstance(part, str):
@@ -99,24 +99,24 @@ class Audience(NamedTuple):
         if isinstance(part, Private):
             return part.text if self.sees(part.about.subject) else part.otherwise
         if isinstance(part, RefList):
-            return " and ".join(self._render_by_kind(part.refs))
+            return " and ".join(self._render_refs_grouped_by_kind(part.refs))
         if not self.sees(part.subject):
-            return _describe_hidden(part.kind, 1)
+            return _describe_in_other_namespace(part.kind, 1)
         return f"{part.kind} {part.name if part.namespace == self.namespace else part.key}"
 
-    def _render_by_kind(self, refs: Sequence[Ref]) -> Iterator[str]:
+    def _render_refs_grouped_by_kind(self, refs: Sequence[Ref]) -> Iterator[str]:
         for kind, count in Counter(ref.kind for ref in refs).items():
             if keys := [ref.key for ref in refs if ref.kind == kind and self.sees(ref.subject)]:
                 yield f"{by_count(len(keys), kind, plural(kind))} {first_few(keys)}"
             if count > len(keys):
-                yield _describe_hidden(kind, count - len(keys))
+                yield _describe_in_other_namespace(kind, count - len(keys))
 
 
-def mask_names(subject: str) -> str:
+def mask_namespace_and_name(subject: str) -> str:
     return subject.partition("/")[0] + f"/{HIDDEN}" * min(subject.count("/"), 2)
 
 
-def _describe_hidden(kind: str, count: int) -> str:
+def _describe_in_other_namespace(kind: str, count: int) -> str:
     if count > 1:
         return f"{count_noun(count, kind)} in other namespaces"
     return f"{'an' if kind[:1] in 'AEIO' else 'a'} {kind} in another namespace"

@@ -103,7 +103,7 @@ class ShownAdmission(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def render_finding(finding: Finding, audience: Audience) -> ShownFinding:
-    """`finding` without what `audience` may not see."""
+    """Turn `finding` into text for `audience`, without the objects that this reader may not see."""
     summary, clauses = audience.render(finding.summary), tuple(map(audience.render, finding.clauses))
     refs = (*finding.objects, *refs_in((finding.summary, *finding.clauses)))
     return ShownFinding(
@@ -124,10 +124,10 @@ def render_finding(finding: Finding, audience: Audience) -> ShownFinding:
 def render_warnings(warnings: Iterable[tuple[Ref, Quoted]], audience: Audience) -> tuple[ShownWarning, ...]:
     """Render `warnings` in their order. Equal messages about several objects are merged."""
     same: dict[tuple[str, str], tuple[Quoted, dict[str, None]]] = {}
-    for about, said in warnings:
-        same.setdefault((said.reason, said.message), (said, {}))[1][audience.mask_subject(about.subject)] = (
-            None
-        )
+    for about, quote in warnings:
+        same.setdefault((quote.reason, quote.message), (quote, {}))[1][
+            audience.mask_subject(about.subject)
+        ] = None
     return tuple(
         ShownWarning(
             **msgspec.structs.asdict(_render_quote(said)),
@@ -138,7 +138,7 @@ def render_warnings(warnings: Iterable[tuple[Ref, Quoted]], audience: Audience) 
     )
 
 
-def _render_quote(said: Quoted) -> ShownQuote:
-    since = rfc3339(said.since) if said.since else ""
-    message = shorten_message(said.message, LONGEST_TEXT)
-    return ShownQuote(by=said.by, reason=said.reason, message=message, since=since)
+def _render_quote(quote: Quoted) -> ShownQuote:
+    since = rfc3339(quote.since) if quote.since else ""
+    message = shorten_message(quote.message, LONGEST_TEXT)
+    return ShownQuote(by=quote.by, reason=quote.reason, message=message, since=since)

@@ -57,7 +57,7 @@ _VIRTUAL: Final = re.compile(r"(?<![a-z])([sv](gpu|npu)|shared|koordinator)(?![a
 
 
 class Share(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """`units` of a resource are so many `cards`. If it is not `known`, that is a guess."""
+    """The ratio of a resource to physical GPUs: `units` of it are `cards`. Unless `known`, a guess."""
 
     cards: int = 1
     units: int = 1
@@ -82,7 +82,7 @@ class Cards(msgspec.Struct, frozen=True, gc=False, array_like=True, cache_hash=T
 
     def share_of_resource(self, resource: str, named: tuple[str, ...] = ()) -> Share:
         """Return the share of a card that `resource` is. If the node lacks it, its name alone decides."""
-        return dict(self.shares).get(resource) or _resource_share(resource, {}, {}, named)
+        return dict(self.shares).get(resource) or _card_share_of_resource(resource, {}, {}, named)
 
     def gpus_by_resource(self) -> dict[str, Gpus]:
         """Return the GPUs of each resource if several stand for different GPUs, as with MIG; else {}."""
@@ -95,12 +95,12 @@ class Cards(msgspec.Struct, frozen=True, gc=False, array_like=True, cache_hash=T
         """Return the GPUs that a Pod with these requests has on this node."""
         return sum(
             self.share_of_resource(name, named).to_gpus(amount)
-            for name, amount in gpu_amounts(amounts, named)
+            for name, amount in filter_gpu_resources(amounts, named)
         )
 
 
 ANY_NODE: Final = Cards()
-"""Stands for a node of which nothing is known."""
+"""The placeholder for the GPUs of a node of which nothing is known."""
 
 
 def ceil_to_cards(gpus: Gpus) -> int:
@@ -113,10 +113,10 @@ def to_card_count(gpus: Gpus) -> float:
     return gpus // CARD if not gpus % CARD else (gpus * 10**6 + CARD // 2) // CARD / 10**6
 
 
-def gpu_amounts(
+def filter_gpu_resources(
     amounts: Iterable[tuple[str, Amount]], named: tuple[str, ...] = ()
 ) -> tuple[tuple[str, int], ...]:
-    """Filter `amounts` for GPUs and parts of GPUs, and sort them."""
+    """Return the positive `amounts` that are GPUs or parts of GPUs, sorted by name."""
     found = ((name, int(amount)) for name, amount in amounts if is_accelerator(name) or name in named)
     return tuple(sorted(each for each in found if each[1] > 0))
 
@@ -125,8 +125,8 @@ def node_cards(
     labels: Mapping[str, str], allocatable: Mapping[str, Amount], named: tuple[str, ...] = ()
 ) -> Cards:
     """The GPUs that device plugins offer on a node. `named` is the setting `gpuResources`."""
-    offers = dict(gpu_amounts(allocatable.items(), named))
-    shares = {name: _resource_share(name, labels, offers, named) for name in offers}
+    offers = dict(filter_gpu_resources(allocatable.items(), named))
+    shares = {name: _card_share_of_resource(name, labels, offers, named) for name in offers}
     gpus = {name: shares[name].to_gpus(amount) for name, amount in offers.items()}
     neurons = max(gpus.pop(name, 0) for name in (_NEURON_CORE, *_NEURON_DEVICES))  # one chip, by three names
     memory = _int_label(labels, _MEMORY)
@@ -147,7 +147,7 @@ def gpu_model_of(labels: Mapping[str, str]) -> str:
     return _SHARING.sub("", next(filter(None, map(labels.get, (*MODEL_LABELS, *of_slices))), ""))
 
 
-def mig_share(text: str, model: str = "") -> Share | None:
+def card_share_of_mig_profile(text: str, model: str = "") -> Share | None:
     """The share of the compute slices that a MIG profile in `text`, such as `3g.40gb`, has; else None."""
     if (found := _PROFILE.search(text)) is None:
         return None
@@ -157,7 +157,7 @@ def mig_share(text: str, model: str = "") -> Share | None:
     return Share(slices, 4 if profile in _FOUR_SLICE_PROFILES else 7)
 
 
-def _resource_share(
+def _card_share_of_resource(
     resource: str, labels: Mapping[str, str], offers: Mapping[str, int], named: tuple[str, ...]
 ) -> Share:
     if resource == _NEURON_CORE:
@@ -167,14 +167,14 @@ def _resource_share(
         return Share(0, known=False)
     plain = resource.removesuffix(".shared")
     device, replicas = (
-        _device_share(plain, labels),
+        _card_share_of_device(plain, labels),
         _time_slicing_replicas(plain, labels, offers.get(resource, 0)),
     )
     is_known = device.known and (replicas > 1 or resource in named or not _VIRTUAL.search(resource))
     return Share(device.cards, device.units * replicas, is_known)
 
 
-def _device_share(resource: str, labels: Mapping[str, str]) -> Share:
+def _card_share_of_device(resource: str, labels: Mapping[str, str]) -> Share:
     """Return the share of a card that one device is. A node can offer parts under a whole GPU's name."""
     model, name = gpu_model_of(labels), resource
     if resource == _NVIDIA:
@@ -183,7 +183,7 @@ def _device_share(resource: str, labels: Mapping[str, str]) -> Share:
         name = labels.get(_AMD_PARTITION, "")
     if partition := _PARTITION.search(name):  # CPX makes one partition of each die, and the MI300X has 8
         return Share(1, _PARTITIONS[partition[1]], known=partition[1] != "c" or "MI300X" in model)
-    return mig_share(name, model) or Share(known="mig-" not in resource)
+    return card_share_of_mig_profile(name, model) or Share(known="mig-" not in resource)
 
 
 def _time_slicing_replicas(resource: str, labels: Mapping[str, str], offered: int) -> int:
@@ -218,9 +218,9 @@ class GpuNeed(msgspec.Struct, frozen=True, gc=False, array_like=True, cache_hash
             return False
         if self.required is not None and not selects_node(self.required, node, labels):
             return False
-        own = self.tolerations
-        return own is None or all(
-            each.effect == PREFER_NO_SCHEDULE or is_taint_tolerated(each, own) for each in taints
+        tolerations = self.tolerations
+        return tolerations is None or all(
+            each.effect == PREFER_NO_SCHEDULE or is_taint_tolerated(each, tolerations) for each in taints
         )
 
     def label_keys(self) -> Iterator[str]:

@@ -25,16 +25,16 @@ from ganger.domain.gpus.cards import (
     GpuNeed,
     Gpus,
     Share,
-    gpu_amounts,
-    mig_share,
+    card_share_of_mig_profile,
+    filter_gpu_resources,
     node_cards,
 )
 from ganger.domain.gpus.fractions import (
     MEMORY,
     GpuFraction,
-    may_have_fraction,
+    is_kai_reservation_pod,
     parse_gpu_fraction,
-    reserves_card,
+    scheduler_allows_fractions,
 )
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.quantities import parse_quantity
@@ -42,7 +42,7 @@ from ganger.domain.kube.resources import Amount
 from ganger.domain.state.claims.gpu_claims import gpu_device_classes
 from ganger.domain.state.objects import Pod, SchedulingSpec
 from ganger.domain.state.state import State
-from ganger.domain.state.stored_manifests import read_template
+from ganger.domain.state.stored_manifests import parse_pod_template_spec
 
 _MODEL_ATTRIBUTES: Final = ("productName", "model")
 _ADDRESS_ATTRIBUTES: Final = ("resource.kubernetes.io/pciBusID", "pciBusID")
@@ -83,16 +83,19 @@ def to_gpu_device(pool: DevicePool, device: PublishedDevice) -> GpuDevice:
     Of the counters that a partition consumes, the least used one counts: others, such as that of one memory
     slice, are taken whole by a small partition.
     """
-    model, profile = _first_attribute(device, _MODEL_ATTRIBUTES), _first_attribute(device, ("profile",))
+    model, profile = (
+        _first_attribute_value(device, _MODEL_ATTRIBUTES),
+        _first_attribute_value(device, ("profile",)),
+    )
     used: dict[Hashable, Gpus] = {}
     for counter, amount in device.counters:
         if amount and (whole := pool.counters.get(counter)):
             card = pool.id, counter[0]
             used[card] = min(used.get(card, CARD), int(CARD * amount / whole))
-    parts = used or {_first_attribute(device, _ADDRESS_ATTRIBUTES) or device.id: CARD}
-    if (share := mig_share(profile, model)) is not None:
+    parts = used or {_first_attribute_value(device, _ADDRESS_ATTRIBUTES) or device.id: CARD}
+    if (share := card_share_of_mig_profile(profile, model)) is not None:
         return GpuDevice(device, {next(iter(parts)): share.to_gpus(1)}, model, share.known)
-    return GpuDevice(device, parts, model, bool(used) or _first_attribute(device, ("type",)) != "mig")
+    return GpuDevice(device, parts, model, bool(used) or _first_attribute_value(device, ("type",)) != "mig")
 
 
 def count_device_gpus(devices: Iterable[GpuDevice]) -> Gpus:
@@ -103,12 +106,12 @@ def count_device_gpus(devices: Iterable[GpuDevice]) -> Gpus:
     return sum(min(gpus, CARD) for gpus in by_card.values())
 
 
-def _first_attribute(device: PublishedDevice, names: Iterable[str]) -> str:
+def _first_attribute_value(device: PublishedDevice, names: Iterable[str]) -> str:
     return next((found[1] for found in map(device.attribute, names) if found is not None), "")
 
 
 class PodGpus(msgspec.Struct, frozen=True, gc=False, array_like=True, omit_defaults=True):
-    """A Pod has its `own` GPUs, and `shared` ones by the key of a claim that other Pods can use, too.
+    """The GPUs of a Pod: its `own`, and `shared` ones by the key of a claim that other Pods can use too.
 
     `model` is empty without a node. `unknown` names the resources whose share of a card is a guess.
     """
@@ -176,21 +179,28 @@ class GpuCounts:
         return cards
 
     def of_pod(self, pod: Pod, fraction: GpuFraction | None = None) -> PodGpus:
-        """Return the GPUs of `pod`. `fraction` is from its annotations, if it `may_have_fraction`."""
+        """Return the GPUs of `pod`.
+
+        `fraction` is from its annotations, if it `scheduler_allows_fractions`.
+        """
         spec = pod.spec
-        if not (spec.extended or spec.entries or fraction) or reserves_card(pod):
+        if not (spec.extended or spec.entries or fraction) or is_kai_reservation_pod(pod):
             return NO_GPUS
-        found = self._gpus_without_claims(spec, pod.node, fraction, is_admitted=not spec.gates)
+        gpus = self._gpus_without_claims(spec, pod.node, fraction, is_admitted=not spec.gates)
         if not spec.entries:
-            return found
-        claimant = self._state.claimant(pod)
+            return gpus
+        claimant = self._state.claimant_of(pod)
         of_group = () if claimant.group is None else claimant.group.entries
         shared_by = {entry.name: pod.group or "" for entry in spec.entries if entry in of_group}
-        return self._add_claim_gpus(found, spec, pod.namespace, pod.node, claimant.claim_names(), shared_by)
+        return self._add_claim_gpus(
+            gpus, spec, pod.namespace, pod.node, claimant.claim_names_by_entry(), shared_by
+        )
 
     def of_template(self, namespace: str, template: Mapping[str, Any]) -> PodGpus:
         """Return the GPUs of one Pod of `template`. Limits without requests count as requests."""
-        spec = read_template(msgspec.json.encode(with_pod_defaults(template.get("spec") or {}, (), None)))
+        spec = parse_pod_template_spec(
+            msgspec.json.encode(with_pod_defaults(template.get("spec") or {}, (), None))
+        )
         annotations = (template.get("metadata") or {}).get("annotations")
         return self.of_spec(namespace, spec, parse_gpu_fraction(annotations))
 
@@ -202,9 +212,9 @@ class GpuCounts:
         names = {entry.name: entry.claim for entry in spec.entries if entry.claim}
         return self._add_claim_gpus(found, spec, namespace, None, names, {})
 
-    def of_amounts(self, amounts: Mapping[str, Amount]) -> PodGpus:
+    def of_summed_requests(self, amounts: Mapping[str, Amount]) -> PodGpus:
         """Return the GPUs in the summed requests of several Pods, as in a PodGroup of Volcano."""
-        requests = gpu_amounts(amounts.items(), self._state.gpu_claims.named)
+        requests = filter_gpu_resources(amounts.items(), self._state.gpu_claims.named)
         need = GpuNeed(tuple((name, 1) for name, _ in requests if is_gpu(name)))
         return self._max_gpus_over_nodes(requests, None, need) if requests else NO_GPUS
 
@@ -214,14 +224,14 @@ class GpuCounts:
         self, spec: SchedulingSpec, node: str | None, fraction: GpuFraction | None, *, is_admitted: bool
     ) -> PodGpus:
         cards = None if node is None else self.of_node(node)
-        fraction = fraction if fraction and may_have_fraction(spec) else None
+        fraction = fraction if fraction and scheduler_allows_fractions(spec) else None
         shape = spec.shape  # its images differ from job to job, as do the labels in `spec`
         asked = shape.requests, shape.node_selector, shape.required, shape.tolerations, bool(spec.entries)
         key = asked, cards, fraction, is_admitted
         if (gpus := self._plain.get(key)) is not None:
             return gpus
-        named = self._named_gpu_resources(spec)
-        requests = gpu_amounts(shape.requests, named)
+        named = self._configured_gpu_resources(spec)
+        requests = filter_gpu_resources(shape.requests, named)
         fraction = None if requests else fraction
         devices = tuple(each for each in requests if ANY_NODE.share_of_resource(each[0], named).cards)
         need = GpuNeed(
@@ -232,19 +242,19 @@ class GpuCounts:
         elif cards is None:
             gpus = self._max_gpus_over_nodes(requests, fraction, need, named)
         else:
-            gpus = _pod_gpus_on_cards(cards, requests, fraction, need, named)
+            gpus = _convert_requests_to_gpus(cards, requests, fraction, need, named)
         if len(self._plain) >= _MAX_CACHED:
             self._plain.clear()
         self._plain[key] = gpus
         return gpus
 
-    def _named_gpu_resources(self, spec: SchedulingSpec) -> tuple[str, ...]:
+    def _configured_gpu_resources(self, spec: SchedulingSpec) -> tuple[str, ...]:
         """The resources that are GPUs whatever their names: by `gpuResources`, or by their DeviceClass."""
         named, devices = self._state.gpu_claims.named, self._state.devices
         if not devices.classes:
             return named
         classes = gpu_device_classes(devices.classes.values(), named)
-        served = ((name, devices.class_for_resource(name)) for name, _ in spec.shape.requests)
+        served = ((name, devices.class_for_extended_resource(name)) for name, _ in spec.shape.requests)
         return (*named, *(name for name, serving in served if serving and serving.name in classes))
 
     def _max_gpus_over_nodes(
@@ -255,14 +265,17 @@ class GpuCounts:
         named: tuple[str, ...] = (),
     ) -> PodGpus:
         kinds: Iterable[Cards] = ()
-        if (fraction and not fraction.part) or not self._divided_resources().isdisjoint(dict(requests)):
-            kinds = dict.fromkeys(self.of_node(node) for node in self._nodes_meeting(need))
+        if (fraction and not fraction.part) or not self._resources_with_varying_share().isdisjoint(
+            dict(requests)
+        ):
+            kinds = dict.fromkeys(self.of_node(node) for node in self._nodes_meeting_gpu_need(need))
         counted = [
-            _pod_gpus_on_cards(cards, requests, fraction, need, named) for cards in kinds or (ANY_NODE,)
+            _convert_requests_to_gpus(cards, requests, fraction, need, named)
+            for cards in kinds or (ANY_NODE,)
         ]
         return replace(max(counted, key=lambda each: each.own), model="")
 
-    def _divided_resources(self) -> set[str]:
+    def _resources_with_varying_share(self) -> set[str]:
         """Return at least the resources whose share of a card depends on the node."""
         nodes = self._state.node_records if self._unchecked is None else self._unchecked
         shares = {each for node in nodes for each in self.of_node(node).shares}
@@ -270,7 +283,7 @@ class GpuCounts:
         self._unchecked = set()
         return self._divided
 
-    def _nodes_meeting(self, need: GpuNeed) -> Iterator[str]:
+    def _nodes_meeting_gpu_need(self, need: GpuNeed) -> Iterator[str]:
         for node in sorted(self._state.node_records):
             facts, cards = self._state.nodes.facts(node), self.of_node(node)
             if cards.total and need.is_met_by(node, facts.labels, facts.taints, dict(cards.offers)):
@@ -289,17 +302,20 @@ class GpuCounts:
     ) -> PodGpus:
         """Add the GPUs of the claims in `names`, by entry. A missing claim counts by its template."""
         objects, need = self._state.devices, base.need or GpuNeed()
-        own, model, shared, amounts = base.own, base.model, dict[str, Gpus](), dict(need.amounts)
+        own_gpus, model, shared, amounts = base.own, base.model, dict[str, Gpus](), dict(need.amounts)
         for entry in spec.entries:
             if (name := names.get(entry.name, "")) is None:
                 continue
             claim = objects.claims.get(f"{namespace}/{name}")
-            asked = claim.spec if claim else objects.templates.get(f"{namespace}/{entry.template}")
-            gpus, of_devices = self._allocated_gpus(claim, node) or (self._claimed_gpus(asked, node), "")
+            claimed = claim.spec if claim else objects.templates.get(f"{namespace}/{entry.template}")
+            gpus, of_devices = self._allocated_gpus_and_model(claim, node) or (
+                self._gpus_requested_by_claim(claimed, node),
+                "",
+            )
             if not gpus:
                 continue
             model = model or of_devices
-            for alternatives in asked.requests if asked else ():
+            for alternatives in claimed.requests if claimed else ():
                 if len(alternatives) == 1 and self._gpus_of_request(alternatives[0], node):
                     amounts[CLASS_RESOURCE_PREFIX + alternatives[0].device_class] = alternatives[0].count or 1
             if entry.claim or entry.name in shared_by:
@@ -307,13 +323,15 @@ class GpuCounts:
                     f"{namespace}/{entry.claim}" if entry.claim else f"{shared_by[entry.name]}/{entry.name}"
                 ] = gpus
             else:
-                own += gpus
-        if not (own or shared or base.unknown):
+                own_gpus += gpus
+        if not (own_gpus or shared or base.unknown):
             return NO_GPUS
         need = replace(need, amounts=tuple(sorted(amounts.items())))
-        return PodGpus(own, need, model, tuple(sorted(shared.items())), base.unknown)
+        return PodGpus(own_gpus, need, model, tuple(sorted(shared.items())), base.unknown)
 
-    def _allocated_gpus(self, claim: ResourceClaimFacts | None, node: str | None) -> tuple[Gpus, str] | None:
+    def _allocated_gpus_and_model(
+        self, claim: ResourceClaimFacts | None, node: str | None
+    ) -> tuple[Gpus, str] | None:
         """The GPUs of a claim, and their model. None unless `node` is known to have some of its devices."""
         if claim is None or node is None:
             return None
@@ -324,7 +342,7 @@ class GpuCounts:
         gpus = sum(device.allocated_gpus(result) for device, result in results if not result.admin_access)
         return gpus, results[0][0].model
 
-    def _claimed_gpus(self, asked: ClaimedDevices | None, node: str | None) -> Gpus:
+    def _gpus_requested_by_claim(self, asked: ClaimedDevices | None, node: str | None) -> Gpus:
         """Sum the GPUs that a claim requests. Of alternatives, the first counts."""
         return sum(self._gpus_of_request(first, node) for first, *_ in asked.requests) if asked else 0
 
@@ -357,9 +375,9 @@ class GpuCounts:
         objects = self._state.devices
         if not objects.classes:
             return []
-        if (found := self._devices.get(node)) is None:
+        if (devices := self._devices.get(node)) is None:
             classes = gpu_device_classes(objects.classes.values(), self._state.gpu_claims.named).values()
-            found = self._devices[node] = [
+            devices = self._devices[node] = [
                 to_gpu_device(pool, device)
                 for pool in objects.pools.candidates_for_node(node)
                 for device in pool.devices
@@ -369,7 +387,7 @@ class GpuCounts:
                     or any(_matches_selectors(each.selectors, device) for each in classes)
                 )
             ]
-        return found
+        return devices
 
     def _device_counts_by_class(self, devices: list[GpuDevice]) -> Iterator[tuple[str, int]]:
         for each in self._state.devices.classes.values():
@@ -378,7 +396,7 @@ class GpuCounts:
                 yield from ((name, count) for name in names if name)
 
 
-def _pod_gpus_on_cards(
+def _convert_requests_to_gpus(
     cards: Cards,
     requests: tuple[tuple[str, int], ...],
     fraction: GpuFraction | None,

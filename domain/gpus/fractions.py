@@ -19,13 +19,16 @@ FRACTION, MEMORY, DEVICES = ANNOTATIONS = ("gpu-fraction", "gpu-memory", "gpu-fr
 GROUP_LABEL: Final = "runai-gpu-group"
 """The label whose value is equal for the Pods that share a card."""
 RESERVES_CARD: Final = "(reserves a card)"
-"""Marks a Pod that `reserves_card` in a redacted log. No API server accepts a label with such a key."""
+"""Marks a Pod that `is_kai_reservation_pod` in a redacted log.
+
+No API server accepts a label with such a key.
+"""
 
 _NUMBER: Final = re.compile(r"[01]?\.[0-9]{1,20}|1")
 
 
 class GpuFraction(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """On each of so many `devices`, a Pod asks for a `part` in units of 1/CARD, or else for `memory_mib`."""
+    """A Pod's request for part of each of `devices` GPUs: a `part` in 1/CARD, or else `memory_mib`."""
 
     part: int = 0
     memory_mib: int = 0
@@ -50,17 +53,17 @@ def parse_gpu_fraction(annotations: Mapping[str, object] | None) -> GpuFraction 
     return found if found.part or found.memory_mib else None
 
 
-def may_have_fraction(spec: SchedulingSpec) -> bool:
+def scheduler_allows_fractions(spec: SchedulingSpec) -> bool:
     """Return True unless the Pod is for kube-scheduler, which ignores these annotations."""
     return spec.scheduler != DEFAULT_SCHEDULER
 
 
-def reserves_card(pod: Pod) -> bool:
+def is_kai_reservation_pod(pod: Pod) -> bool:
     """Return True if `pod` only reserves a card for fractions. A tenant cannot choose its namespace."""
-    return is_reservation_pod(pod.key, pod.labels)
+    return has_kai_reservation_marks(pod.key, pod.labels)
 
 
-def is_reservation_pod(key: str, labels: Iterable[tuple[str, object]]) -> bool:
-    """`reserves_card`, for a Pod with this `namespace/name` and these labels."""
+def has_kai_reservation_marks(key: str, labels: Iterable[tuple[str, object]]) -> bool:
+    """Return True if this `namespace/name` and these labels are those of KAI's GPU reservation Pod."""
     mark = GROUP_LABEL if "reservation/gpu-reservation-" in key else RESERVES_CARD
     return any(name == mark for name, _ in labels)

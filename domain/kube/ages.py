@@ -27,7 +27,7 @@ def format_duration(microseconds: int) -> str:
     seconds = max(microseconds // SECOND, 0)
     for limit, unit, name, smaller in _SCALE:
         if seconds < limit:
-            return f"{seconds // unit}{name}{_format_remainder(seconds % unit, smaller)}"
+            return f"{seconds // unit}{name}{_format_smaller_unit(seconds % unit, smaller)}"
     return f"{seconds // _YEAR}y"
 
 
@@ -38,12 +38,12 @@ def format_two_units(microseconds: int) -> str:
     seconds = max(microseconds // SECOND, 0)
     for (unit, name), smaller in pairwise(((_DAY, "d"), (_HOUR, "h"), (_MINUTE, "m"), (1, "s"))):
         if seconds >= unit:
-            return f"{seconds // unit}{name}{_format_remainder(seconds % unit, smaller)}"
+            return f"{seconds // unit}{name}{_format_smaller_unit(seconds % unit, smaller)}"
     return f"{seconds}s"
 
 
 def format_duration_ceil(microseconds: int) -> str:
-    """Return `format_duration` for an upper bound, which must not be shorter than the time itself."""
+    """Format a duration as kubectl writes an age, but rounded up, for an upper bound."""
     units = (
         smaller[0] if smaller else unit for limit, unit, _, smaller in _SCALE if microseconds < limit * SECOND
     )
@@ -52,7 +52,7 @@ def format_duration_ceil(microseconds: int) -> str:
 
 
 def format_seconds(seconds: float) -> str:
-    """`format_duration` for a figure such as a mean wait, which is first rounded to whole seconds."""
+    """Format `seconds` as kubectl writes an age, after rounding to whole seconds."""
     return format_duration(round(seconds) * SECOND)
 
 
@@ -61,12 +61,12 @@ def format_age(since: str | None, now: int) -> str:
     return "<unknown>" if since is None else format_duration(now - parse_rfc3339(since))
 
 
-def _format_remainder(seconds: int, smaller: tuple[int, str] | None) -> str:
+def _format_smaller_unit(seconds: int, smaller: tuple[int, str] | None) -> str:
     if smaller is None or seconds < smaller[0]:
         return ""
     return f"{seconds // smaller[0]}{smaller[1]}"
 
 
-def duration_clause(since: int, now: int) -> str:
+def for_duration_suffix(since: int, now: int) -> str:
     """Return `, for 3h46m` for two times in microseconds; empty below a minute, or if `since` is 0."""
     return f", for {format_duration(now - since)}" if since and now - since >= 60 * SECOND else ""

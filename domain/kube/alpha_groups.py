@@ -74,7 +74,7 @@ def group_from_template(workload: Mapping[str, Any], name: str, template: str) -
 
 
 def to_stored_version(kind: Kind, version: str, manifest: Mapping[str, Any]) -> Mapping[str, Any]:
-    """`manifest`, which is written in `version`, in the version that ganger stores.
+    """Convert `manifest` from the API `version` to the version that ganger stores.
 
     A value of the wrong type stays, so that the check of types names it. Raises BadRequest.
     """

@@ -37,7 +37,7 @@ def is_gpu(resource: str, named: tuple[str, ...] = ()) -> bool:
     return resource in named or (is_accelerator(resource) and _PART.search(name) is None)
 
 
-def is_named_for_gpus(device_class: str) -> bool:
+def is_gpu_device_class_name(device_class: str) -> bool:
     return device_class.startswith("mig.") or is_gpu(device_class)
 
 

@@ -39,7 +39,6 @@ class HostPorts:
             takers[place] = takers.get(place, 0) + count
 
     def release(self, node: str, ports: Iterable[HostPort]) -> None:
-        """Undo `reserve`."""
         for wanted in ports:
             takers = self._takers[wanted.protocol, wanted.port]
             place = (node, wanted.address)
@@ -48,7 +47,6 @@ class HostPorts:
                 del takers[place]
 
     def conflicting_nodes(self, ports: Iterable[HostPort]) -> set[str]:
-        """The nodes on which one of `ports` is taken."""
         return {
             node
             for wanted in ports

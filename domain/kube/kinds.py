@@ -37,7 +37,6 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def api_version(self) -> str:
-        """`v1`, `scheduling.k8s.io/v1beta1`."""
         return f"{self.group}/{self.version}" if self.group else self.version
 
     @property
@@ -189,8 +188,8 @@ def kind_named(text: str) -> Kind:
     return kind
 
 
-def readable_kind_named(text: str) -> Kind:
-    """As `kind_named`, with Events, which can only be read."""
+def kind_or_event_named(text: str) -> Kind:
+    """Look up a kind by its singular, plural or short name, including Event. Raises NotFound."""
     if text.lower() in ("event", "events", *EVENT.short):
         return EVENT
     kind = _BY_NAME.get(text.lower())
@@ -231,7 +230,7 @@ def already_exists_error(kind: Kind, name: str, *, terminating: bool) -> Already
 
 
 def conflict_error(kind: Kind, name: str, why: str) -> Conflict:
-    """The refusal of an update; `why` is added to Kubernetes' text."""
+    """Return the Conflict error for an update; `why` is added to Kubernetes' text."""
     text = f'Operation cannot be fulfilled on {kind.resource} "{name}": {why}'
     return Conflict(text, name=name, group=kind.group, kind=kind.plural)
 

@@ -16,7 +16,7 @@ _LOOK_ALIKE: Final = str.maketrans("oli", "011")
 
 
 class LabelDifference(NamedTuple):
-    """The `nearest` nodes meet the requirements `met`, and none of those in `lacked`."""
+    """How the `nearest` nodes differ from a Pod's selector: requirements `met` and `lacked`."""
 
     lacked: tuple[Requirement, ...]
     met: tuple[Requirement, ...]
@@ -34,7 +34,7 @@ class LabelDifference(NamedTuple):
         return next((Requirement(key, "In", wanted.values) for key in spelt), None)
 
 
-def find_label_difference(shape: PodShape, nodes: Iterable[NodeFacts]) -> LabelDifference | None:
+def find_unmet_node_labels(shape: PodShape, nodes: Iterable[NodeFacts]) -> LabelDifference | None:
     """Find the fewest requirements that exclude `shape` from all `nodes`; None if labels alone do not."""
     selector = tuple(equals_requirement(key, value) for key, value in shape.node_selector)
     terms = [term.labels for term in shape.required or () if term.labels or term.fields] or [()]

@@ -33,12 +33,10 @@ NO_NODES = "no nodes available to schedule pods"
 
 
 def group_preempts_text(victims: int) -> str:
-    """Return the text for a group that fits once its victims have ended."""
     return f"found a placement for podgroup, preempting {victims} victims"
 
 
 def pod_preempts_text(node: str, victims: int) -> str:
-    """Return the text for a single Pod that fits on `node` once its victims have ended."""
     return f"found a potential placement for pod on node {node}, preempting {victims} victims"
 
 
@@ -48,7 +46,6 @@ def preempted_by_text(kind: str, uid: str, node: str) -> str:
 
 
 def pod_assigned_text(pod: str, node: str) -> str:
-    """The Event on a bound Pod."""
     return f"Successfully assigned {pod} to {node}"
 
 
@@ -73,12 +70,11 @@ def min_count_unmet_text(minimum: int, scheduled: int, remaining: int) -> str:
 
 
 def min_groups_unmet_text(minimum: int, scheduled: int, remaining: int) -> str:
-    """Return the text for a failed quorum check of a composite and its children."""
     return f"minGroupCount ({minimum}) cannot be satisfied: {scheduled} scheduled, {remaining} remaining"
 
 
 def no_placement_text(count: int, text: str) -> str:
-    """The group fits in none of `count` placements; `text` is the message for the first one.
+    """Return the text for a group that fits none of `count` placements; `text` is that of the first.
 
     Of a `group_unschedulable_text` text, only the start is repeated.
     """
@@ -87,12 +83,12 @@ def no_placement_text(count: int, text: str) -> str:
 
 
 def parent_refused_text(composite: str, text: str, *, parent: bool) -> str:
-    """A group is refused because `composite`, its parent or a group further up, was refused with `text`."""
+    """Return the text for a group whose parent or ancestor `composite` is unschedulable with `text`."""
     above = "parent" if parent else "ancestor"
     return f'{above} composite pod group "{composite}" is unschedulable: {text}'
 
 
-def member_error_text(text: str) -> str:
+def other_member_failed_text(text: str) -> str:
     return f"failed to schedule other pod from a pod group: {text}"
 
 
@@ -120,8 +116,7 @@ def group_unschedulable_text(reason: str = "") -> str:
     return f"{UNSCHEDULABLE}, {reason}" if reason else UNSCHEDULABLE
 
 
-def with_preemption_text(text: str, answer: str) -> str:
-    """The group's text with that of preemption."""
+def append_preemption_result(text: str, answer: str) -> str:
     return f"{text}, pod group preemption: {answer}"
 
 
@@ -139,7 +134,7 @@ def priority_mismatch_text(pod: int, group: int) -> str:
     )
 
 
-def policy_mismatch_text(pod: str, group: str) -> str:
+def preemption_policy_mismatch_text(pod: str, group: str) -> str:
     return (
         "all pods in a single pod group should have the same preemption policy as the pod group's "
         f"preemption policy, got {pod} and {group}"
@@ -175,7 +170,7 @@ def futile_preemption_text(refusal: str) -> str:
     return f"not attempted, since the binding would fail: {refusal}."
 
 
-def fit_error_text(total_nodes: int, counts: Mapping[str, int], prefilter: str | None = None) -> str:
+def no_nodes_available_text(total_nodes: int, counts: Mapping[str, int], prefilter: str | None = None) -> str:
     """The text of a Pod that fits none of `total_nodes`.
 
     `counts` is how many nodes gave each reason. `prefilter` is what refused the Pod for all nodes.

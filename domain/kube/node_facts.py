@@ -5,7 +5,7 @@ from typing import Any
 
 import msgspec
 
-from ganger.domain.kube.resources import Amount, parse_amounts, to_stored_amount
+from ganger.domain.kube.resources import Amount, parse_amounts, to_int64_or_text
 from ganger.domain.kube.taints import NOT_READY_TAINTS, Taint, parse_taint
 
 
@@ -30,7 +30,7 @@ def node_facts(manifest: Mapping[str, Any]) -> NodeFacts:
     return NodeFacts(
         name=metadata["name"],
         labels=dict(sorted((metadata.get("labels") or {}).items())),
-        allocatable={name: to_stored_amount(amount) for name, amount in allocatable.items()},
+        allocatable={name: to_int64_or_text(amount) for name, amount in allocatable.items()},
         taints=tuple(map(parse_taint, spec.get("taints") or ())),
         unschedulable=bool(spec.get("unschedulable")),
         images=dict(sorted(_image_sizes(status).items())),

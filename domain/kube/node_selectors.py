@@ -12,7 +12,7 @@ _OPERATORS = {"In": "in", "NotIn": "notin", "Gt": ">", "Lt": "<"}
 
 
 class Requirement(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """`key operator values`, about a label or a field of a node."""
+    """One match expression of a selector, about a label or a field of a node."""
 
     key: str
     operator: str
@@ -55,15 +55,14 @@ def parse_selector(manifest: Mapping[str, Any] | None) -> LabelSelector:
     if manifest is None:
         return None
     labels = [equals_requirement(key, value) for key, value in (manifest.get("matchLabels") or {}).items()]
-    return normalize_requirements((*labels, *_parse_requirements(manifest.get("matchExpressions") or ())))
+    return sorted_unique_requirements((*labels, *_parse_requirements(manifest.get("matchExpressions") or ())))
 
 
 def equals_requirement(key: str, value: str) -> Requirement:
     return Requirement(key, "In", (value,))
 
 
-def normalize_requirements(requirements: Iterable[Requirement]) -> tuple[Requirement, ...]:
-    """`requirements`, sorted, without duplicates."""
+def sorted_unique_requirements(requirements: Iterable[Requirement]) -> tuple[Requirement, ...]:
     return tuple(sorted(set(requirements), key=lambda one: (one.key, one.operator, one.values)))
 
 
@@ -90,14 +89,14 @@ def _is_requirement_met(requirement: Requirement, value: str | None) -> bool:
         case "Exists":
             return value is not None
         case "Gt":
-            return any(is_larger_integer(value or "", bound) for bound in requirement.values)
+            return any(is_greater_as_int64(value or "", bound) for bound in requirement.values)
         case "Lt":
-            return any(is_larger_integer(bound, value or "") for bound in requirement.values)
+            return any(is_greater_as_int64(bound, value or "") for bound in requirement.values)
         case _:
             return value is None
 
 
-def is_larger_integer(one: str, other: str) -> bool:
+def is_greater_as_int64(one: str, other: str) -> bool:
     """Whether both are integers of 64 bits, and `one` the larger."""
     numbers = [int(text) for text in (one, other) if _INTEGER.fullmatch(text)]
     return len(numbers) == 2 and -(2**63) <= numbers[1] < numbers[0] < 2**63

@@ -14,9 +14,9 @@ from ganger.domain.kube.node_selectors import (
     LabelSelector,
     Requirement,
     equals_requirement,
-    normalize_requirements,
     parse_selector,
     selects_labels,
+    sorted_unique_requirements,
 )
 
 NAME_LABEL = "kubernetes.io/metadata.name"
@@ -85,8 +85,8 @@ class SpreadConstraint(msgspec.Struct, frozen=True, kw_only=True, gc=False, arra
     honors_taints: bool = False
 
 
-def peer_of(spec: Mapping[str, Any], namespace: str, labels: Mapping[str, str]) -> Peer:
-    """The Pod with the stored `spec` as rules of other Pods see it."""
+def parse_pod_affinity_view(spec: Mapping[str, Any], namespace: str, labels: Mapping[str, str]) -> Peer:
+    """Return a Pod's namespace, labels and affinity terms, which the rules between Pods need."""
     affinity = spec.get("affinity") or {}
     near, far = affinity.get("podAffinity") or {}, affinity.get("podAntiAffinity") or {}
     terms = PodTerms(
@@ -106,13 +106,12 @@ def peer_of(spec: Mapping[str, Any], namespace: str, labels: Mapping[str, str]) 
 
 
 def spread_constraints_of(spec: Mapping[str, Any], labels: Mapping[str, str]) -> tuple[SpreadConstraint, ...]:
-    """The topology spread constraints of a Pod with the stored `spec` and `labels`."""
     return tuple(
         SpreadConstraint(
             topology_key=one["topologyKey"],
             max_skew=one["maxSkew"],
             hard=one["whenUnsatisfiable"] == "DoNotSchedule",
-            selector=_effective_selector(one, labels),
+            selector=_selector_with_match_label_keys(one, labels),
             least_domains=one.get("minDomains") or 1,
             honors_affinity=(one.get("nodeAffinityPolicy") or "Honor") == "Honor",
             honors_taints=one.get("nodeTaintsPolicy") == "Honor",
@@ -157,14 +156,13 @@ def _parse_term(manifest: Mapping[str, Any], namespace: str, labels: Mapping[str
         namespaces = (namespace,)
     return PodTerm(
         topology_key=manifest["topologyKey"],
-        selector=_effective_selector(manifest, labels),
+        selector=_selector_with_match_label_keys(manifest, labels),
         namespaces=namespaces,
         namespace_selector=namespace_selector,
     )
 
 
-def _effective_selector(manifest: Mapping[str, Any], labels: Mapping[str, str]) -> LabelSelector:
-    """The label selector of a rule, with the labels that it takes from its own Pod."""
+def _selector_with_match_label_keys(manifest: Mapping[str, Any], labels: Mapping[str, str]) -> LabelSelector:
     selector = parse_selector(manifest.get("labelSelector"))
     if selector is None:
         return None
@@ -176,4 +174,4 @@ def _effective_selector(manifest: Mapping[str, Any], labels: Mapping[str, str]) 
         for key in manifest.get("mismatchLabelKeys") or ()
         if key in labels
     ]
-    return normalize_requirements((*selector, *alike, *unlike))
+    return sorted_unique_requirements((*selector, *alike, *unlike))

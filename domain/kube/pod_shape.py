@@ -17,7 +17,7 @@ from ganger.domain.kube.pod_affinity import (
     REQUIRED,
     Peer,
     SpreadConstraint,
-    peer_of,
+    parse_pod_affinity_view,
     spread_constraints_of,
 )
 from ganger.domain.kube.resources import (
@@ -29,7 +29,7 @@ from ganger.domain.kube.resources import (
     Amount,
     effective_requests,
     is_sidecar,
-    to_stored_amount,
+    to_int64_or_text,
 )
 from ganger.domain.kube.taints import Toleration, parse_toleration
 
@@ -68,7 +68,7 @@ class PodShape(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=T
 
     @property
     def without_claims(self) -> "PodShape":
-        """This shape without its `claimant`, so that the members of a gang still share it."""
+        """This shape without the Pod's own volume and device claims, so that a gang's members share it."""
         return self if self.claimant is None else msgspec.structs.replace(self, claimant=None)
 
     @property
@@ -83,15 +83,15 @@ class PodShape(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=T
     @property
     def labels(self) -> dict[str, str]:
         """The labels of the Pod, for filters with `reads_labels`. Raises PluginError without that."""
-        return dict(self._required_peer.labels)
+        return dict(self._peer_or_raise.labels)
 
     @property
     def namespace(self) -> str:
         """The namespace of the Pod, for filters with `reads_labels`. Raises PluginError without that."""
-        return self._required_peer.namespace
+        return self._peer_or_raise.namespace
 
     @property
-    def _required_peer(self) -> Peer:
+    def _peer_or_raise(self) -> Peer:
         if self.peer is None:
             raise PluginError(
                 "a filter must say `reads_labels = True` to read the labels and the namespace of a Pod"
@@ -102,17 +102,20 @@ class PodShape(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=T
 def shape_of(
     spec: Mapping[str, Any], namespace: str = "default", labels: Mapping[str, str] | None = None
 ) -> PodShape:
-    """The shape of a Pod with the stored `spec`, with a `peer` only if it has rules about other Pods."""
+    """Parse what filters and scores read of a Pod. `peer` is set only with affinity or spread rules."""
     requests = effective_requests(spec)
     requests.pop(PODS, None)
     scored = effective_requests(spec, unstated=DEFAULT_SCORED_REQUESTS)
     affinity = (spec.get("affinity") or {}).get("nodeAffinity") or {}
     required = affinity.get(REQUIRED)
-    spread, peer = spread_constraints_of(spec, labels or {}), peer_of(spec, namespace, labels or {})
+    spread, peer = (
+        spread_constraints_of(spec, labels or {}),
+        parse_pod_affinity_view(spec, namespace, labels or {}),
+    )
     return PodShape(
-        requests=tuple((name, to_stored_amount(amount)) for name, amount in requests.items()),
-        scored_cpu=to_stored_amount(scored.get(CPU, 0)),
-        scored_memory=to_stored_amount(scored.get(MEMORY, 0)),
+        requests=tuple((name, to_int64_or_text(amount)) for name, amount in requests.items()),
+        scored_cpu=to_int64_or_text(scored.get(CPU, 0)),
+        scored_memory=to_int64_or_text(scored.get(MEMORY, 0)),
         tolerations=tuple(sorted({parse_toleration(one) for one in spec.get("tolerations") or ()})),
         node_selector=tuple(sorted((spec.get("nodeSelector") or {}).items())),
         required=None

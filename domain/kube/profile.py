@@ -116,7 +116,7 @@ class Profile(Setting, frozen=True, kw_only=True):
         return self.unranked is not None
 
     @property
-    def other_resources(self) -> list[str]:
+    def extra_scored_resources(self) -> list[str]:
         """The scored resources besides cpu and memory; the number of Pods never counts."""
         return [each.name for each in self.resources if each.name not in (CPU, MEMORY, PODS)]
 

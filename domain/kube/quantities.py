@@ -39,7 +39,7 @@ class _Notation(Enum):
 
 
 def parse_quantity(value: Number) -> Fraction:
-    """The exact amount. Raises ValueError, with Kubernetes' text, if `value` is no quantity.
+    """Parse a Kubernetes quantity exactly. Raises ValueError, with Kubernetes' text, if it is invalid.
 
     An amount finer than a nano-unit comes back rounded up (away from zero) to whole nano-units.
     """
@@ -47,12 +47,12 @@ def parse_quantity(value: Number) -> Fraction:
 
 
 def to_milli(value: Number) -> int:
-    """The amount in thousandths, rounded up: `100.5m` is 101. Raises as parse_quantity does."""
+    """Convert a quantity to thousandths, rounded up: `100.5m` is 101. Raises ValueError."""
     return _cached_milli(str(value))
 
 
 def to_whole_units(value: Number) -> int:
-    """The amount in whole units, rounded up: `0.5` is 1. Raises as parse_quantity does."""
+    """Convert a quantity to whole units, rounded up: `0.5` is 1. Raises ValueError."""
     return _cached_whole_units(str(value))
 
 
@@ -69,12 +69,12 @@ def format_in_notation_of(amount: Fraction, example: Number) -> str:
     return _format_quantity(amount, _parse_with_notation(str(example))[1])
 
 
-def canonical_amount(value: Number) -> str:
-    """As canonical_quantity, after rounding up to thousandths: how resource lists are stored.
+def canonical_milli_quantity(value: Number) -> str:
+    """Return `value` rounded up to thousandths and in canonical form, as resource lists are stored.
 
     Source: kubernetes, SetDefaults_ResourceList.
     """
-    return _cached_canonical_amount(str(value))
+    return _cached_canonical_milli(str(value))
 
 
 @lru_cache(maxsize=_CACHE_SIZE)
@@ -88,7 +88,7 @@ def _cached_whole_units(text: str) -> int:
 
 
 @lru_cache(maxsize=_CACHE_SIZE)
-def _cached_canonical_amount(text: str) -> str:
+def _cached_canonical_milli(text: str) -> str:
     amount, notation = _parse_with_notation(text)
     return _format_quantity(Fraction(_round_away_from_zero(amount * 1000), 1000), notation)
 

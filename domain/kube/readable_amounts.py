@@ -2,7 +2,7 @@
 
 from ganger.domain.kube.gpu_names import is_accelerator
 from ganger.domain.kube.quantities import parse_quantity
-from ganger.domain.kube.resources import CPU, Amount, is_in_bytes, to_quantity
+from ganger.domain.kube.resources import CPU, Amount, is_measured_in_bytes, to_quantity
 
 _DIGITS = 4
 """Fractions are rounded to so many digits. Whole numbers retain all of theirs."""
@@ -15,7 +15,7 @@ def format_amount(resource: str, amount: Amount) -> str:
     whole = int(amount)
     if resource == CPU:
         return _format_rounded(whole, 1000)
-    if not is_in_bytes(resource):
+    if not is_measured_in_bytes(resource):
         return str(whole)
     unit, size = next((each for each in _UNITS if whole >= each[1]), ("bytes", 1))
     return f"{_format_rounded(whole, size)} {unit}" if whole else "0"
@@ -30,13 +30,13 @@ def format_amount_pair(resource: str, one: Amount, other: Amount) -> tuple[str, 
 
 
 def readable_quantity(resource: str, quantity: str) -> str:
-    """As `format_amount`, for a Kubernetes quantity."""
+    """Format a Kubernetes quantity for people: `191.2` of cpu, `1956 GiB` of memory."""
     return format_amount(resource, int(parse_quantity(quantity) * (1000 if resource == CPU else 1)))
 
 
-def round_quota(resource: str, amount: int) -> int:
+def round_up_to_quota_unit(resource: str, amount: int) -> int:
     """Round `amount` up to what a person would write as a quota: whole cpus, and whole GiB."""
-    unit = 1000 if resource == CPU else 2**30 if is_in_bytes(resource) else 1
+    unit = 1000 if resource == CPU else 2**30 if is_measured_in_bytes(resource) else 1
     return -(-amount // unit) * unit
 
 

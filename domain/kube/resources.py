@@ -33,7 +33,7 @@ _LARGEST_INTEGER = 2**63 - 1
 Quantities: TypeAlias = Mapping[str, Number]
 
 
-def to_stored_amount(amount: int) -> Amount:
+def to_int64_or_text(amount: int) -> Amount:
     return amount if amount <= _LARGEST_INTEGER else str(amount)
 
 
@@ -70,7 +70,7 @@ def effective_requests(spec: Mapping[str, Any], *, unstated: Quantities | None =
         else:
             peak = _max_per_resource(peak, _sum_resources(requests, [sidecars]))
     total = _max_per_resource(running, peak)
-    total |= {name: asked for name, asked in _milli_requests(spec).items() if _is_pod_level(name)}
+    total |= {name: asked for name, asked in _milli_requests(spec).items() if _is_pod_level_resource(name)}
     total = _sum_resources(total, [_to_milli_amounts(spec.get("overhead") or {})])
     return {name: amount for name, amount in _in_base_units(total).items() if amount}
 
@@ -108,12 +108,11 @@ def _max_per_resource(one: Mapping[str, int], other: Mapping[str, int]) -> dict[
     return {name: max(one.get(name, 0), other.get(name, 0)) for name in {**one, **other}}
 
 
-def _is_pod_level(resource: str) -> bool:
+def _is_pod_level_resource(resource: str) -> bool:
     return resource in (CPU, MEMORY) or resource.startswith("hugepages-")
 
 
-def is_in_bytes(resource: str) -> bool:
-    """Whether amounts of `resource` are bytes."""
+def is_measured_in_bytes(resource: str) -> bool:
     return resource in _BYTES or resource.startswith("hugepages-")
 
 
@@ -122,6 +121,6 @@ def to_quantity(resource: str, amount: Amount) -> str:
     whole = int(amount)
     if resource == CPU:
         return str(whole // 1000) if whole % 1000 == 0 else f"{whole}m"
-    if is_in_bytes(resource):
+    if is_measured_in_bytes(resource):
         return canonical_quantity(str(whole) if whole % 1024 else f"{whole // 1024}Ki")
     return str(whole)

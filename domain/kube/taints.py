@@ -47,8 +47,6 @@ _DOMAIN_OF_CHECKER: Final = r"remediator\..+|(gpu|nvlink|nvswitch)\.health|.*nod
 
 
 class Taint(msgspec.Struct, frozen=True, gc=False, array_like=True, order=True):
-    """A mark that repels Pods from a node unless they tolerate it."""
-
     key: str
     value: str
     effect: str
@@ -109,7 +107,7 @@ def parse_int64(value: str) -> int | None:
 # GPU operator, SageMaker HyperPod, AKS, Google's cluster health scanner, IBM's Autopilot and medik8s.
 
 
-def reports_fault(taint: Taint) -> bool:
+def indicates_broken_node_or_device(taint: Taint) -> bool:
     """Whether the node or device needs a repair before it should get Pods."""
     domain, _, name = taint.key.rpartition("/")
     if is_condition_taint(taint) or re.fullmatch(_DOMAIN_OF_CHECKER, domain):
@@ -123,7 +121,7 @@ def reports_fault(taint: Taint) -> bool:
 
 
 def _split_into_words(text: str) -> str:
-    """`gpu-XIDError` as `gpu xid error`."""
+    """Split a name into lower-case words: `gpu-XIDError` becomes `gpu xid error`."""
     return re.sub(r"[-_.]+|(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])", " ", text).lower()
 
 
@@ -134,4 +132,4 @@ def is_condition_taint(taint: Taint) -> bool:
 
 def is_safe_to_tolerate(taint: Taint) -> bool:
     """Return True if a toleration is sound advice: `taint` marks a node's purpose, not its state."""
-    return taint.key not in (CORDON_KEY, *_LEAVING_NODE_TAINTS) and not reports_fault(taint)
+    return taint.key not in (CORDON_KEY, *_LEAVING_NODE_TAINTS) and not indicates_broken_node_or_device(taint)

@@ -72,7 +72,6 @@ def truncate_to_seconds(moment: str) -> str:
 
 
 def strip_zero_micros(moment: str) -> str:
-    """An RFC 3339 time without microseconds if these are zero."""
     return moment.replace(".000000Z", "Z")
 
 

@@ -28,7 +28,7 @@ class ClusterVersion(NamedTuple):
     evidence: Evidence = "none"
 
     @property
-    def rules_minor(self) -> int:
+    def minor_of_applied_rules(self) -> int:
         """The minor version whose rules apply: the nearest one that ganger knows, else the newest."""
         if self.evidence == "notRecorded":
             return DEFAULT
@@ -37,9 +37,12 @@ class ClusterVersion(NamedTuple):
     @property
     def empty_label_is_domain(self) -> bool:
         """Whether nodes with an empty label are a topology domain. Source: k8s.io/api, TopologyConstraint."""
-        return self.rules_minor < 38
+        return self.minor_of_applied_rules < 38
 
     @property
     def description(self) -> str:
-        """`rules of Kubernetes 1.36 (the API server is 1.36)`."""
-        return f"rules of Kubernetes 1.{self.rules_minor} ({_EVIDENCE[self.evidence].format(self.minor)})"
+        """A text such as `rules of Kubernetes 1.36 (the API server is 1.36)`."""
+        return (
+            f"rules of Kubernetes 1.{self.minor_of_applied_rules} "
+            f"({_EVIDENCE[self.evidence].format(self.minor)})"
+        )

@@ -22,7 +22,7 @@ _NUMBERED = re.compile(r"(.*?)(\d+)(\D*)", re.DOTALL)
 class HasName(Protocol):
     @property
     def name(self) -> str:
-        """Without the namespace."""
+        """The object's name, without its namespace."""
 
 
 def format_pod_names(pods: Iterable[HasName]) -> str:
@@ -32,13 +32,13 @@ def format_pod_names(pods: Iterable[HasName]) -> str:
 
 
 def first_few(names: Iterable[str]) -> str:
-    """The first few of `names`, and how many more there are."""
+    """Join the first few of `names`, and add how many more there are: `a, b, c and 2 more`."""
     every = list(names)
     shown = ", ".join(every[:_SHOWN])
     return f"{shown} and {len(every) - _SHOWN} more" if len(every) > _SHOWN else shown
 
 
-def guessed_shares_note(resources: Iterable[str]) -> str:
+def guessed_gpu_shares_note(resources: Iterable[str]) -> str:
     """A sentence about resources whose share of a card is a guess; empty without any."""
     if not (names := first_few(sorted(set(resources)))):
         return ""
@@ -46,23 +46,21 @@ def guessed_shares_note(resources: Iterable[str]) -> str:
 
 
 def count_noun(count: int, what: str) -> str:
-    """`1 Pod`, `3 Pods`."""
+    """Return `count` with the noun in singular or plural: `1 Pod`, `3 Pods`."""
     return f"{count} {by_count(count, what, plural(what))}"
 
 
 def ordinal(number: int) -> str:
-    """Return `2nd` for 2."""
     suffix = {1: "st", 2: "nd", 3: "rd"}.get(0 if number % 100 in (11, 12, 13) else number % 10, "th")
     return f"{number}{suffix}"
 
 
 def format_gpus(cards: float) -> str:
-    """`8`, `0.14`. A very small part has more decimals, so that it is not 0."""
+    """Format a number of GPUs: `8`, `0.14`. A very small part has more decimals, so that it is not 0."""
     return f"{cards:.{6 if 0 < cards < 0.005 else 2}f}".rstrip("0").rstrip(".")
 
 
 def gpu_noun(cards: float) -> str:
-    """The word that follows `format_gpus`."""
     return "GPU" if format_gpus(cards) == "1" else "GPUs"
 
 
@@ -74,7 +72,7 @@ def its_pods_clause(count: int, total: int) -> str:
 
 
 def plural(noun: str) -> str:
-    """`LoadPods`, `DeviceClasses`, `CSIStorageCapacities`, `days`, `Endpoints`."""
+    """Return the English plural of `noun`: `DeviceClasses`, `CSIStorageCapacities`, `Endpoints`."""
     if noun.endswith(("ss", "us", "x", "ch")):
         return f"{noun}es"
     if noun.endswith("s"):
@@ -88,7 +86,7 @@ def by_count(count: int, one: str, many: str) -> str:
 
 
 def shorten_message(message: str, most: int) -> str:
-    """`message` in `most` characters: its beginning, and its innermost error.
+    """Shorten `message` to `most` characters, leaving its beginning and its innermost error.
 
     Go programs wrap an error as `outer: inner`, so the cause is at the end. Others add a stack trace.
     """
@@ -105,14 +103,14 @@ def shorten_message(message: str, most: int) -> str:
 
 def compress_names(names: Iterable[str]) -> tuple[str, ...]:
     """`names`, in order, with consecutive numbers as one item: `gpu-[000-005]`, `n[8-10].east`."""
-    runs: list[_NumberRange] = []
+    runs: list[_NumberedNameRange] = []
     for name in names:
         if not runs or not runs[-1].try_extend(name):
-            runs.append(_NumberRange(name))
+            runs.append(_NumberedNameRange(name))
     return tuple(run.text for run in runs)
 
 
-class _NumberRange:
+class _NumberedNameRange:
     """Names that differ only in their last number, which counts up."""
 
     def __init__(self, first: str) -> None:

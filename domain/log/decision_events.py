@@ -395,18 +395,18 @@ def findings_digest(attempt: GroupAttempted) -> bytes:
     """Hash the findings of `attempt`; empty if it refers to those of an earlier one."""
     if attempt.same_as is not None:
         return b""
-    groups = tuple(_without_ancestor(found) for found in attempt.groups)
+    groups = tuple(_clear_refused_with(found) for found in attempt.groups)
     found = (attempt.outcome, groups, attempt.shapes, attempt.skipped, attempt.victims)
     return hashlib.sha256(_encode_findings(found)).digest()
 
 
-def _without_ancestor(found: GroupFinding) -> GroupFinding:
-    """`found` as in schema version 1, so that digests in older snapshots stay valid."""
+def _clear_refused_with(found: GroupFinding) -> GroupFinding:
+    """Clear the field that schema version 1 lacks, so that digests in older snapshots stay valid."""
     return found if found.refused_with is None else msgspec.structs.replace(found, refused_with=None)
 
 
 class PreemptionAnswer(enum.Enum):
-    """The kinds of answers; the values are those of PreemptionFinding."""
+    """The possible results of a preemption attempt, as stored in `PreemptionFinding.answer`."""
 
     VICTIMS = "victims"
     ONGOING = "ongoing"

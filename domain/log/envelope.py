@@ -83,7 +83,7 @@ def is_utf8_encodable(text: str) -> bool:
 
 
 def encode_line(draft: Draft, *, position: int, batch: int, at: int) -> bytes:
-    """The line of `draft` at `position` in the batch that began at position `batch`."""
+    """Serialize the event `draft` as the log's JSON line at `position`; its batch began at `batch`."""
     return _encode(
         Envelope(
             actor=draft.actor,

@@ -55,11 +55,11 @@ class Event(msgspec.Struct, frozen=True, gc=False):
 
 def kind_of(payload: Fact) -> str:
     """The Kubernetes kind that `payload` is about: `Pod` for PodAdded."""
-    return _kind_of_type(type(payload))
+    return _object_kind_of_event_class(type(payload))
 
 
 @lru_cache
-def _kind_of_type(payload: type[Fact]) -> str:
+def _object_kind_of_event_class(payload: type[Fact]) -> str:
     name = payload.__name__
     return name.removesuffix("Added").removesuffix("Updated").removesuffix("Deleted")
 

@@ -53,7 +53,7 @@ class ClusterObserved(Fact, frozen=True, kw_only=True):
         changed = msgspec.structs.replace(self, schedules=schedules, evicts_others=evicts_others)
         return [changed] if changed != self else []
 
-    def is_update_of(self, before: "ClusterObserved") -> bool:
+    def changes_same_recording(self, before: "ClusterObserved") -> bool:
         """Return True if this differs from `before`, but is about the same record."""
         same = (self.cluster, self.keep, self.lacks, self.source)
         return self != before and same == (before.cluster, before.keep, before.lacks, before.source)

@@ -50,6 +50,6 @@ def is_replayed_by_default(scheduler: str) -> bool:
 
 
 def has_earlier_rules(scheduler: str) -> bool:
-    """Whether `scheduler` is a ganger from before the rules of this one."""
+    """Whether the ganger version `scheduler` decided by an older revision of the rules than this one."""
     rules = parse_rules_revision(scheduler)
     return rules is not None and rules < RULES

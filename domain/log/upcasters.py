@@ -43,12 +43,12 @@ def _upcast_attempt_v1(attempt: dict[str, Any]) -> dict[str, Any]:
     groups = attempt.get("groups", [])
     by_subject = {found["group"]: found for found in groups}
     changed: dict[str, Any] = (
-        {"groups": [_add_refused_with(found, by_subject) for found in groups]} if groups else {}
+        {"groups": [_with_ancestor_that_refused(found, by_subject) for found in groups]} if groups else {}
     )
-    message = _preemption_message(attempt) if attempt["outcome"] in _REFUSED else None
+    message = _extract_preemption_message(attempt) if attempt["outcome"] in _REFUSED else None
     if message is not None:
         changed["preemption"] = {
-            "answer": _preemption_answer(message, attempt["outcome"]),
+            "answer": _classify_preemption_result(message, attempt["outcome"]),
             "message": message,
         }
     if attempt["outcome"] == "error" and groups:
@@ -57,8 +57,8 @@ def _upcast_attempt_v1(attempt: dict[str, Any]) -> dict[str, Any]:
     return {**attempt, **changed}
 
 
-def _preemption_message(attempt: dict[str, Any]) -> str | None:
-    """The end of the text of a refusal; None if preemption was not tried."""
+def _extract_preemption_message(attempt: dict[str, Any]) -> str | None:
+    """Return the part about preemption of a failed attempt's message; None if it was not tried."""
     if attempt.get("groups"):
         root = attempt["groups"][0]
         tail = root.get("message", "").removeprefix(root.get("text", ""))
@@ -68,19 +68,19 @@ def _preemption_message(attempt: dict[str, Any]) -> str | None:
     return None  # there is no node at all, or the findings are in an earlier attempt
 
 
-def _preemption_answer(message: str, outcome: str) -> str:
+def _classify_preemption_result(message: str, outcome: str) -> str:
     if outcome == "waitingOnPreemption":
         return "ongoing" if message in _ONGOING else "victims"
     return "never" if message == "not eligible due to preemptionPolicy=Never." else "none"
 
 
-def _add_refused_with(finding: _Finding, groups: dict[str, _Finding]) -> _Finding:
-    """`finding` with the group above from which it has its status, if that is not its own."""
+def _with_ancestor_that_refused(finding: _Finding, groups: dict[str, _Finding]) -> _Finding:
+    """Add `refusedWith` to a group's result if an ancestor caused its refusal or error."""
     ancestor = None
     if finding["status"] == "Unschedulable":
         ancestor = _refusing_ancestor(finding, groups)
     elif finding["status"] == "Error":
-        ancestor = _failed_ancestor(finding, groups)
+        ancestor = _top_ancestor_with_same_error(finding, groups)
     return finding if ancestor is None else {**finding, "refusedWith": ancestor}
 
 
@@ -96,7 +96,7 @@ def _refusing_ancestor(finding: _Finding, groups: dict[str, _Finding]) -> str | 
     return None
 
 
-def _failed_ancestor(finding: _Finding, groups: dict[str, _Finding]) -> str | None:
+def _top_ancestor_with_same_error(finding: _Finding, groups: dict[str, _Finding]) -> str | None:
     """The highest ancestor with the same error: that of a group above the failed one has another text."""
     ancestor, above = None, groups.get(finding.get("parent", ""))
     while above is not None and above.get("text", "") == finding.get("text", ""):
@@ -214,8 +214,8 @@ def _position_of_line(line: bytes) -> int:
 EVENT_READER = EventReader()
 
 
-def draft_event(payload: Payload, *, actor: str, cause: int | None = None) -> Draft:
-    """`payload` ready to be appended, in the current schema version."""
+def encode_event_for_append(payload: Payload, *, actor: str, cause: int | None = None) -> Draft:
+    """Wrap `payload` as a Draft in the current schema version."""
     kind = type(payload).__name__
     return Draft(
         type=kind,

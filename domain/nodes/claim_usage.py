@@ -33,7 +33,7 @@ class PluginText(NamedTuple):
     text: str
 
 
-class NodeAnswers:
+class NodeFilterResults:
     """One plugin's filter results for one demand, computed for each node only when needed."""
 
     def __init__(self, plugin: str, cycle: ClaimCycle[Any], demand: Hashable, columns: NodeColumns) -> None:
@@ -45,7 +45,7 @@ class NodeAnswers:
 
     def prefill_in_bulk(self) -> None:
         for nodes, answer in self._cycle.filter_in_bulk(self._demand, self._columns):
-            self._codes[nodes] = self._intern_answer(answer)
+            self._codes[nodes] = self._index_of_distinct_result(answer)
 
     def invalidate(self, nodes: int | Mask) -> None:
         self._codes[nodes] = _UNKNOWN
@@ -71,31 +71,32 @@ class NodeAnswers:
         if not errors:
             return None
         row, error = min(errors)
-        text = self._cycle.error_text(pod, self._columns.facts[row], error)
+        text = self._cycle.describe_filter_error(pod, self._columns.facts[row], error)
         return PluginText(self._plugin, f'running "{self._plugin}" filter plugin: {text}')
 
     def scores(self, rows: Rows) -> Points:
-        self._compute_missing_answers(rows)
+        self._filter_uncached_nodes(rows)
         return np.array([answer.score for answer in self._distinct], dtype=np.int64)[self._codes[rows]]
 
     def _refusals_and_errors(self, among: Mask) -> Iterator[tuple[NodeResult, Mask]]:
-        self._compute_missing_answers(np.flatnonzero(among))
+        self._filter_uncached_nodes(np.flatnonzero(among))
         for answer, code in self._distinct.items():
             if (answer.reasons or answer.error) and (nodes := among & (self._codes == code)).any():
                 yield answer, nodes
 
-    def _compute_missing_answers(self, rows: Rows) -> None:
+    def _filter_uncached_nodes(self, rows: Rows) -> None:
         rows, facts = rows[self._codes[rows] == _UNKNOWN], self._columns.facts
         self._codes[rows] = [
-            self._intern_answer(self._cycle.filter(self._demand, facts[row])) for row in rows.tolist()
+            self._index_of_distinct_result(self._cycle.filter(self._demand, facts[row]))
+            for row in rows.tolist()
         ]
 
-    def _intern_answer(self, answer: NodeResult) -> int:
+    def _index_of_distinct_result(self, answer: NodeResult) -> int:
         return self._distinct.setdefault(answer, len(self._distinct))
 
 
 class ClaimUsage:
-    """The `cycles` of the plugins that are on, by name and in order, for the nodes of `columns`.
+    """The state of the volume and device plugins in one scheduling cycle, for the nodes of `columns`.
 
     Pods are named by their keys, which `claimant` looks up.
     """
@@ -106,7 +107,7 @@ class ClaimUsage:
         self.claimant = claimant
         self._columns = columns
         self._cycles = cycles
-        self._answers: dict[str, dict[Hashable, NodeAnswers]] = {plugin: {} for plugin in cycles}
+        self._answers: dict[str, dict[Hashable, NodeFilterResults]] = {plugin: {} for plugin in cycles}
         self._reserved: dict[str, dict[str, ReserveResult]] = {}
         """By Pod, in the order of the cycle, and by plugin."""
 
@@ -114,29 +115,29 @@ class ClaimUsage:
         """An independent copy for a part of the nodes. It can undo only what is reserved from now on."""
         return ClaimUsage(part, {name: cycle.copy() for name, cycle in self._cycles.items()}, self.claimant)
 
-    def cycle_of(self, plugin: str) -> ClaimCycle[Any] | None:
-        """Return the cycle of `plugin`; None if it is off."""
+    def plugin_cycle_state(self, plugin: str) -> ClaimCycle[Any] | None:
+        """Return the state of `plugin` in this scheduling cycle; None if the plugin is off."""
         return self._cycles.get(plugin)
 
     def skip_idle_plugins(self, pods: Iterable[str]) -> None:
         """From now on, ask only the plugins that have something to check for one of `pods` now."""
-        asked = {
+        needed = {
             plugin
             for found in map(self._demands_by_plugin, pods)
             if isinstance(found, dict)
             for plugin in found
         }
-        self._cycles = {plugin: cycle for plugin, cycle in self._cycles.items() if plugin in asked}
+        self._cycles = {plugin: cycle for plugin, cycle in self._cycles.items() if plugin in needed}
 
     def disable_plugin(self, plugin: str) -> None:
         self._cycles = {name: cycle for name, cycle in self._cycles.items() if name != plugin}
 
-    def pre_filter(self, pod: str) -> dict[str, NodeAnswers] | PluginText:
-        """The answers of each plugin that has something to check, or the first refusal of `pod`."""
+    def pre_filter(self, pod: str) -> dict[str, NodeFilterResults] | PluginText:
+        """Return the filter results of each plugin that `pod` concerns, or the first plugin's refusal."""
         demands = self._demands_by_plugin(pod)
         if isinstance(demands, PluginText):
             return demands
-        return {plugin: self._cached_answers(plugin, demand) for plugin, demand in demands.items()}
+        return {plugin: self._cached_filter_results(plugin, demand) for plugin, demand in demands.items()}
 
     def fits(self, pod: str, row: int) -> bool:
         demands, node = self._demands_by_plugin(pod), self._columns.facts[row]
@@ -153,7 +154,7 @@ class ClaimUsage:
         )
 
     def reserve(self, pod: str, row: int) -> None:
-        """Take what `pod` needs on the node in `row`, where it `fits`."""
+        """Reserve the volumes and devices of `pod` on the node in `row`, where it must fit."""
         assert pod not in self._reserved, f"{pod} is assumed already"
         claimant, node = self.claimant(pod), self._columns.facts[row]
         self._reserved[pod] = {
@@ -196,7 +197,7 @@ class ClaimUsage:
                     yield event
 
     def reservation_events(self) -> Iterator[ClaimPayload]:
-        """The events that record all that is reserved."""
+        """Yield the log events for all volumes and devices that this cycle has reserved."""
         for reservations in self._reserved.values():
             for reservation in reservations.values():
                 yield from reservation.events
@@ -218,12 +219,12 @@ class ClaimUsage:
                 demands[plugin] = demand
         return demands
 
-    def _cached_answers(self, plugin: str, demand: Hashable) -> NodeAnswers:
+    def _cached_filter_results(self, plugin: str, demand: Hashable) -> NodeFilterResults:
         cache = self._answers[plugin]
         if demand not in cache:
             if len(cache) >= _MAX_CACHED_DEMANDS:
                 cache.clear()
-            cache[demand] = NodeAnswers(plugin, self._cycles[plugin], demand, self._columns)
+            cache[demand] = NodeFilterResults(plugin, self._cycles[plugin], demand, self._columns)
         return cache[demand]
 
     def _invalidate_node(self, row: int) -> None:

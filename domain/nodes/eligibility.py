@@ -18,7 +18,7 @@ from ganger.domain.nodes.verdict import FilterVerdict, unresolvable_verdict
 
 
 class Eligibility(msgspec.Struct, frozen=True):
-    """Verdicts and scores that no placement changes, for N nodes; arrays are of shape (N,).
+    """The filter results and scores of N nodes that ignore the Pods on them. Arrays have shape (N,).
 
     `prefilter` is the text with which PreFilter refuses the Pod for all nodes, else None, and
     `prefilter_by` the plugin that does. `allowed` are the nodes that none of `verdicts` rules out.
@@ -114,4 +114,6 @@ def _exclude_unnamed_nodes(columns: NodeColumns, plugin: str, names: frozenset[s
 
     Source: kube-scheduler 1.37, PreFilterResult.
     """
-    return unresolvable_verdict(plugin, f"node(s) didn't satisfy plugin(s) [{plugin}]", ~columns.mask(names))
+    return unresolvable_verdict(
+        plugin, f"node(s) didn't satisfy plugin(s) [{plugin}]", ~columns.mask_of_names(names)
+    )

@@ -54,31 +54,31 @@ def feasible_nodes(usage: NodeUsage, shape: PodShape) -> Mask:
     mask = node_eligibility(usage, shape).allowed.copy()
     for plugin in USAGE_FILTERS:
         if usage.profile.has_filter(plugin.name):
-            plugin.remove_refused(mask, usage, shape)
+            plugin.exclude_refused_nodes(mask, usage, shape)
     if (counts := relevant_topology_counts(usage, shape)) is not None:
         mask &= nodes_passing_pod_rules(counts, usage)
     return mask
 
 
 def nodes_passing_pod_rules(counts: TopologyCounts, usage: NodeUsage) -> Mask:
-    """The nodes of `usage` that the filters about other Pods allow."""
+    """Return the nodes that Pod affinity, anti-affinity and topology spread constraints allow."""
     good = np.ones(len(usage), dtype=np.bool_)
     for plugin in TOPOLOGY_FILTERS:
-        plugin.remove_refused(good, counts)
+        plugin.exclude_refused_nodes(good, counts)
     for row, peers in usage.expected.items():
         if good[row] and any(map(counts.is_affected_by, peers)):
-            with _with_peers_on_node(counts, row, peers):
+            with _temporarily_count_pods_on_node(counts, row, peers):
                 good[row] = _passes_topology_filters(counts, row)
     return good
 
 
 def passes_pod_rules_at(counts: TopologyCounts, usage: NodeUsage, row: int) -> bool:
-    """Whether the filters about other Pods allow the node in `row`."""
+    """Whether Pod affinity, anti-affinity and topology spread constraints allow the node in `row`."""
     if not _passes_topology_filters(counts, row):
         return False
     if not (peers := usage.expected.get(row, ())):
         return True
-    with _with_peers_on_node(counts, row, peers):
+    with _temporarily_count_pods_on_node(counts, row, peers):
         return _passes_topology_filters(counts, row)
 
 
@@ -112,7 +112,7 @@ def run_filters(usage: NodeUsage, shape: PodShape) -> Evaluation:
     left = np.ones(len(usage), dtype=np.bool_)
     unresolvable = ~left
     verdicts = []
-    for verdict in all_verdicts(usage, shape):
+    for verdict in all_filter_verdicts(usage, shape):
         verdict = verdict.restricted_to(left)
         verdicts.append(verdict)
         left &= ~verdict.refused_nodes
@@ -120,14 +120,14 @@ def run_filters(usage: NodeUsage, shape: PodShape) -> Evaluation:
     return Evaluation(None, None, tuple(verdicts), feasible=left, unresolvable=unresolvable)
 
 
-def all_verdicts(usage: NodeUsage, shape: PodShape) -> list[FilterVerdict]:
+def all_filter_verdicts(usage: NodeUsage, shape: PodShape) -> list[FilterVerdict]:
     """Return each filter's verdict on all nodes, except for the filters about claims."""
     checks = [*node_eligibility(usage, shape).verdicts]
     checks += [
         plugin.verdict(usage, shape) for plugin in USAGE_FILTERS if usage.profile.has_filter(plugin.name)
     ]
     if (counts := relevant_topology_counts(usage, shape)) is not None:
-        checks += _topology_verdicts(counts, usage)
+        checks += _topology_verdicts_with_nominees(counts, usage)
     return checks
 
 
@@ -161,15 +161,15 @@ def _refuse_all_nodes(refusal: PluginText, nodes: int, *, failed: bool = False) 
     )
 
 
-def _topology_verdicts(counts: TopologyCounts, usage: NodeUsage) -> list[FilterVerdict]:
+def _topology_verdicts_with_nominees(counts: TopologyCounts, usage: NodeUsage) -> list[FilterVerdict]:
     """Run the filters about other Pods. A reason that nominated Pods cause comes first."""
-    verdicts = _verdicts_for_counts(counts, len(usage))
+    verdicts = _run_topology_filters(counts, len(usage))
     for row, peers in usage.expected.items():
         if any(map(counts.is_affected_by, peers)):
-            with _with_peers_on_node(counts, row, peers):
+            with _temporarily_count_pods_on_node(counts, row, peers):
                 if _passes_topology_filters(counts, row):
                     continue
-                beside = _verdicts_for_counts(counts, len(usage))
+                beside = _run_topology_filters(counts, len(usage))
             for verdict, instead in zip(verdicts, beside, strict=True):
                 verdict.unresolvable[row] = instead.unresolvable[row]
                 for reason, nodes in verdict.reasons.items():
@@ -177,7 +177,7 @@ def _topology_verdicts(counts: TopologyCounts, usage: NodeUsage) -> list[FilterV
     return verdicts
 
 
-def _verdicts_for_counts(counts: TopologyCounts, count: int) -> list[FilterVerdict]:
+def _run_topology_filters(counts: TopologyCounts, count: int) -> list[FilterVerdict]:
     return [plugin.verdict(counts, count) for plugin in TOPOLOGY_FILTERS]
 
 
@@ -186,7 +186,9 @@ def _passes_topology_filters(counts: TopologyCounts, row: int) -> bool:
 
 
 @contextmanager
-def _with_peers_on_node(counts: TopologyCounts, row: int, peers: Iterable[Peer]) -> Iterator[None]:
+def _temporarily_count_pods_on_node(
+    counts: TopologyCounts, row: int, peers: Iterable[Peer]
+) -> Iterator[None]:
     """While it is entered, Pods like `peers` count as being on the node in `row`."""
     for peer in peers:
         counts.count_placed_pod(peer, row, 1)

@@ -45,7 +45,7 @@ def greedy_order(
     `count` if no more fit.
     """
     total = len(heads)
-    nodes = _best_head_nodes(heads, count)
+    nodes = _top_nodes_by_first_score(heads, count)
     limits = np.minimum(capacity(nodes), count)
     lowest = heads[nodes]
     # The steps found so far, one a column: rank, node, step.
@@ -79,15 +79,15 @@ def _rank_key(scores: Numbers, nodes: Numbers, total: int) -> Numbers:
     return scores * total + (total - 1 - nodes)
 
 
-def _best_head_nodes(heads: Numbers, count: int) -> Numbers:
-    """The nodes with the best `count` heads, in any order: no other node can have one of the first Pods."""
+def _top_nodes_by_first_score(heads: Numbers, count: int) -> Numbers:
+    """Return the `count` nodes with the best score for a first Pod, in any order. No other gets a Pod."""
     nodes = np.arange(len(heads))
     if count >= len(heads):
         return nodes
     return np.argpartition(_rank_key(heads, nodes, len(heads)), -count)[-count:]
 
 
-def _sort_steps_by_rank(found: Numbers, count: int) -> tuple[Numbers, Numbers]:
+def _sort_steps_by_rank(ranked: Numbers, count: int) -> tuple[Numbers, Numbers]:
     """Nodes and steps, best rank first. Equal ranks are steps of one node, which stand in order already."""
-    order = np.argsort(-found[0], kind="stable")[:count]
-    return found[1, order], found[2, order]
+    order = np.argsort(-ranked[0], kind="stable")[:count]
+    return ranked[1, order], ranked[2, order]

@@ -31,7 +31,7 @@ NO_DOMAIN = -1
 """The number of the domain of nodes without the label."""
 
 CPU_AND_MEMORY = slice(1, 3)
-"""Their columns: resources begin with pods, cpu and memory."""
+"""The indexes of cpu and memory among the resources, which begin with pods, cpu and memory."""
 
 _LARGEST_IN_KUBERNETES = 2**63 - 1
 _MAX_MEMOIZED = 512
@@ -86,7 +86,6 @@ class Domains(msgspec.Struct, frozen=True):
         return len(self.names)
 
     def rows_of(self, domain: int) -> Rows:
-        """The nodes of domain number `domain`."""
         end = self.starts[domain + 1] if domain + 1 < len(self) else len(self.rows)
         return self.rows[self.starts[domain] : end]
 
@@ -105,7 +104,7 @@ class ImageSpread:
         self._cluster = cluster
         self._holders: dict[str, int] = {}
 
-    def scaled_size(self, size: int, image: str) -> int:
+    def size_times_node_share(self, size: int, image: str) -> int:
         """`size` times the share of nodes that have `image`, cut as Kubernetes cuts it in floating point."""
         holders = self._holders.get(image)
         if holders is None:
@@ -114,14 +113,14 @@ class ImageSpread:
 
 
 class ScoreDivisors(NamedTuple):
-    """The divisors of cpu and memory in scores, for all nodes. See `ScoreInput`."""
+    """For each node, its allocatable cpu and memory (at least 1), and whether it has `both`."""
 
     divisor: AmountArray
     both: NDArray[np.int64]
 
 
 class NodeColumns:
-    """The facts of N nodes.
+    """The labels, taints and allocatable resources of N nodes, as numpy arrays.
 
     `resources` are `pods`, `cpu`, `memory`, then all others that some node has, sorted; `allocatable` is of
     shape (R, N). If the nodes are a part of a cluster, `resources` and `images` are those of the whole
@@ -187,7 +186,7 @@ class NodeColumns:
         return labels
 
     def domains(self, key: str) -> Domains:
-        """The nodes that have the label `key`, by its value."""
+        """Group the nodes that have the label `key` into topology domains, by its value."""
         domains = self._domains.get(key)
         if domains is None:
             labels = self.labels(key)
@@ -234,14 +233,14 @@ class NodeColumns:
             found = self._remembered[key] = compute(self, shape, *more)
         return found
 
-    def mask(self, names: Iterable[str]) -> Mask:
-        """The nodes with one of `names`, of which some may not exist."""
+    def mask_of_names(self, names: Iterable[str]) -> Mask:
+        """Return a mask of the nodes with one of `names`. Unknown names are ignored."""
         mask = np.zeros(len(self), dtype=np.bool_)
         mask[[self.row[name] for name in names if name in self.row]] = True
         return mask
 
     def map_taints(self, judge: Callable[[tuple[Taint, ...]], int], dtype: type[Element]) -> NDArray[Element]:
-        """`judge(taints)` of each node, called once for all nodes with the same taints."""
+        """Return `judge(taints)` for each node. It is called once for all nodes with the same taints."""
         return np.array([judge(taints) for taints in self._taints], dtype=dtype)[self._tainted]
 
 

@@ -8,13 +8,13 @@ from collections.abc import Callable
 
 import numpy as np
 
-from ganger.domain.kube.node_selectors import NODE_NAME_FIELD, Requirement, SelectorTerm, is_larger_integer
+from ganger.domain.kube.node_selectors import NODE_NAME_FIELD, Requirement, SelectorTerm, is_greater_as_int64
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.taints import NO_EXECUTE, NO_SCHEDULE, Taint, is_taint_tolerated
 from ganger.domain.nodes.node_columns import Mask, NodeColumns
 
 
-def selected_nodes(columns: NodeColumns, shape: PodShape) -> Mask:
+def nodes_selected_by_pod(columns: NodeColumns, shape: PodShape) -> Mask:
     """Return the nodes that have the labels which `shape` selects, and meet one of its required terms."""
     fit = np.ones(len(columns), dtype=np.bool_)
     for key, value in shape.node_selector:
@@ -24,7 +24,7 @@ def selected_nodes(columns: NodeColumns, shape: PodShape) -> Mask:
     return fit
 
 
-def untolerated_nodes(columns: NodeColumns, shape: PodShape) -> Mask:
+def nodes_with_untolerated_taint(columns: NodeColumns, shape: PodShape) -> Mask:
     """Return the nodes with a NoSchedule or NoExecute taint that `shape` does not tolerate."""
     return columns.map_taints(lambda taints: has_untolerated_taint(taints, shape), np.bool_)
 
@@ -74,16 +74,16 @@ def _label_value_predicate(requirement: Requirement) -> Callable[[str], bool]:
         case "Exists":
             return lambda _: True
         case "Gt":
-            return lambda value: is_larger_integer(value, requirement.values[0])
+            return lambda value: is_greater_as_int64(value, requirement.values[0])
         case "Lt":
-            return lambda value: is_larger_integer(requirement.values[0], value)
+            return lambda value: is_greater_as_int64(requirement.values[0], value)
         case _:
             return lambda _: False
 
 
 def _nodes_matching_field(columns: NodeColumns, requirement: Requirement) -> Mask:
     """The nodes whose fields meet `requirement`; the only field is the name."""
-    named = columns.mask(requirement.values)
+    named = columns.mask_of_names(requirement.values)
     match requirement.key, requirement.operator:
         case key, "In" if key == NODE_NAME_FIELD:
             return named

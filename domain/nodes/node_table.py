@@ -64,8 +64,7 @@ class NodeTable:
         """Return the facts of the node `name`. Raises KeyError if there is none."""
         return self._facts[name]
 
-    def set_empty_label_rule(self, *, as_domain: bool) -> None:
-        """Set whether the nodes with an empty label value form a topology domain for groups."""
+    def set_empty_label_is_domain(self, *, as_domain: bool) -> None:
         self._outdated |= as_domain != self._empty_is_domain
         self._empty_is_domain = as_domain
 
@@ -73,7 +72,7 @@ class NodeTable:
         self._outdated |= resources != self._gpu_resources
         self._gpu_resources = resources
 
-    def put_gpu_devices(self, node: str, count: int) -> None:
+    def set_gpu_device_count(self, node: str, count: int) -> None:
         self._outdated |= count != self.gpu_devices.pop(node, 0)
         if count:
             self.gpu_devices[node] = count
@@ -104,7 +103,7 @@ class NodeTable:
             self.pods_on_nodes.add_pods(node, peer, count)
 
     def remove_pod(self, node: str, shape: PodShape, peer: Peer | None = None) -> None:
-        """Undo `add_pods`. Raises CorruptLog if no Pod of `shape` is on `node`."""
+        """Uncount one Pod of `shape` on `node`. Raises CorruptLog if there is none."""
         pods = self._pods.get(node, {})
         left = pods.get(shape, 0) - 1
         if left > 0:
@@ -151,7 +150,7 @@ class NodeTable:
                 used[resource] = used.get(resource, 0) + count * int(amount)
         return used
 
-    def totals(self) -> dict[str, tuple[int, int]]:
+    def allocatable_and_used_totals(self) -> dict[str, tuple[int, int]]:
         """Return the allocatable and used amounts of all nodes together, by resource in base units."""
         self.update_columns()
         columns = self._columns
@@ -161,7 +160,7 @@ class NodeTable:
         }
 
     def usage_for_cycle(self, profile: Profile = DEFAULT_PROFILE) -> NodeUsage:
-        """The usage of all nodes now, for one cycle by `profile` to change as it likes."""
+        """Return a copy of the current usage of all nodes, which one scheduling cycle may change."""
         self.update_columns()
         usage = self._usages.get(profile)
         if usage is None:
@@ -171,7 +170,7 @@ class NodeTable:
         return usage.copy_for_cycle()
 
     def current_columns(self) -> NodeColumns:
-        """The columns. They stay the same object for as long as no node changes."""
+        """Return the nodes as arrays. They stay the same object for as long as no node changes."""
         if self._outdated:
             self._rebuild_columns()
         return self._columns
@@ -225,7 +224,7 @@ class NodeTable:
             self._used[:, empty] = 0
         rows = [row_of[node] for node in stale]
         if stale:
-            amounts = amount_array([self._usage_column(node) for node in stale])
+            amounts = amount_array([self._used_amounts_of_node(node) for node in stale])
             if amounts.dtype == np.object_:
                 self._used = self._used.astype(np.object_)
             self._used[:, rows] = amounts.T
@@ -233,9 +232,9 @@ class NodeTable:
             if len(usage.touched) > _MAX_TOUCHES_PER_NODE * len(self._columns):
                 del self._usages[profile]
             elif empty or rows:
-                usage.replace_used(self._used, [*empty, *rows])
+                usage.replace_used_amounts(self._used, [*empty, *rows])
 
-    def _usage_column(self, node: str) -> list[int]:
+    def _used_amounts_of_node(self, node: str) -> list[int]:
         """The column of `node` in `NodeUsage.used`. Running Pods can have more shapes than a cache holds."""
         used = self._used_with_gpu_devices(node)
         cpu = memory = 0

@@ -51,8 +51,8 @@ class RequestVector(NamedTuple):
     `columns` are pairs of column and amount; `unknown` are requested resources that no node has. `amounts`
     and `taken`, both of R + 2, are what it adds to `NodeUsage.used`. `requested` and `scored` are its cpu and
     memory, as requested and as scores count them: shape (2, 1). `if_offered` are like `columns`, but count
-    only on some nodes (`NodeUsage.nodes_limited_by`): devices serve the resource on the others. `gpus` are
-    those of both that count GPUs.
+    only on some nodes (`NodeUsage.nodes_enforcing_resource`): devices serve the resource on the others.
+    `gpus` are those of both that count GPUs.
     """
 
     columns: list[tuple[int, int]]
@@ -108,7 +108,7 @@ class ScoreInput(NamedTuple):
 
 
 class ScoreInputAt(NamedTuple):
-    """`ScoreInput` of one node: `used` is without the Pod, `scored` with it; `requested` is the Pod's."""
+    """The amounts that resource scores read of one node: `used` without the Pod, `scored` with it."""
 
     cpu: int
     memory: int
@@ -146,18 +146,18 @@ class NodeCache:
         return other
 
     def catch_up(self, usage: "NodeUsage") -> None:
-        """Take into account what was touched in `usage` since the last call."""
+        """Recompute the nodes that have changed in `usage` since the last call."""
         touched = usage.touched[self._seen :]
         if touched:
             self._seen += len(touched)
-            self._update(usage, touched)
+            self._recompute_rows(usage, touched)
 
-    def _update(self, usage: "NodeUsage", touched: list[int]) -> None:
+    def _recompute_rows(self, usage: "NodeUsage", touched: list[int]) -> None:
         """Compute the nodes in the rows `touched` again. Rows can repeat."""
         raise NotImplementedError
 
     def _unshare_arrays(self) -> None:
-        """Copy the arrays that `_update` writes to: until now they are those of the original."""
+        """Copy the arrays that `_recompute_rows` writes to: until now they are those of the original."""
         raise NotImplementedError
 
 
@@ -242,15 +242,15 @@ class NodeUsage:
         What is assumed there is not assumed here. Rules about other Pods still count those on all nodes of
         this usage.
         """
-        return self._sub_usage(
+        return self._usage_of_node_subset(
             self.columns.domains(key).rows_of(domain), self.columns.for_domain(key, domain)
         )
 
     def for_rows(self, rows: Rows) -> "NodeUsage":
-        """`for_domain` for any `rows`, in ascending order."""
-        return self._sub_usage(rows, self.columns.for_rows(rows))
+        """Return a separate usage of only the nodes in `rows`, which must be in ascending order."""
+        return self._usage_of_node_subset(rows, self.columns.for_rows(rows))
 
-    def _sub_usage(self, rows: Rows, part: NodeColumns) -> "NodeUsage":
+    def _usage_of_node_subset(self, rows: Rows, part: NodeColumns) -> "NodeUsage":
         inner = NodeUsage(
             part, self.used[:, rows], self.ports, self.pods_on_nodes, self.profile, (self, rows)
         )
@@ -273,15 +273,15 @@ class NodeUsage:
         copy._copied_from = (self, len(self.touched))
         return copy
 
-    def replace_used(self, used: AmountArray, rows: Iterable[int]) -> None:
+    def replace_used_amounts(self, used: AmountArray, rows: Iterable[int]) -> None:
         """Replace `used` by an array that differs in `rows` only."""
         self.used = used
         self.touched.extend(rows)
         if np.object_ in (self.allocatable.dtype, used.dtype):
             self._switch_to_big_ints()
 
-    def unchanged_outer(self) -> "tuple[NodeUsage, Rows] | None":
-        """`outer`, if nothing was touched there since this NodeUsage was made."""
+    def outer_usage_if_unchanged(self) -> "tuple[NodeUsage, Rows] | None":
+        """Return the usage of which this is a part, with its rows there; None if that has changed."""
         return None if self.outer is None or len(self.outer[0].touched) > self._outer_touched else self.outer
 
     def copy(self) -> "NodeUsage":
@@ -292,14 +292,13 @@ class NodeUsage:
         return copy
 
     def copy_with_pods(self, counts: NDArray[np.int64], shape: PodShape) -> "NodeUsage":
-        """A copy with `counts` more Pods of `shape`, by row."""
         filled = self.copy()
         taken = filled.request_vector(shape).taken[:, np.newaxis]
         filled.used += taken * counts.astype(filled.used.dtype)
         return filled
 
-    def assume_each(self, rows: Rows, shape: PodShape) -> None:
-        """`assume_all` for different `rows` and a shape without peer and host ports."""
+    def assume_one_pod_per_row(self, rows: Rows, shape: PodShape) -> None:
+        """Assume one Pod on each of the distinct `rows`; `shape` must have no peer or host ports."""
         taken = self.request_vector(shape).taken[:, np.newaxis]
         self.used[:, rows] += taken
         self.touched.extend(rows.tolist())
@@ -323,21 +322,19 @@ class NodeUsage:
         free: AmountArray = self.allocatable[column][rows] - self.used[column][rows]
         return free if self._reserved is None else free - self._reserved[column][rows]
 
-    def nodes_limited_by(self, column: int, rows: Rows | slice = slice(None)) -> Mask:
-        """Those of `rows` on which a resource that devices can serve refuses a Pod if too little is free."""
+    def nodes_enforcing_resource(self, column: int, rows: Rows | slice = slice(None)) -> Mask:
+        """Return the `rows` where a resource that DRA devices can serve is checked as a plain amount."""
         offered: Mask = self.allocatable[column][rows] > 0
         if self.columns.resources[column] == GPU_DEVICES:
             offered &= self._reserved is not None and self._reserved[column][rows] > 0
         return offered
 
-    def is_limited_at(self, shape: PodShape, column: int, row: int) -> bool:
-        """Whether too little of a resource in `row` refuses a Pod of `shape`."""
+    def is_resource_enforced_at(self, shape: PodShape, column: int, row: int) -> bool:
         is_served = self.columns.resources[column] in shape.from_devices
-        return not is_served or bool(self.nodes_limited_by(column, slice(row, row + 1))[0])
+        return not is_served or bool(self.nodes_enforcing_resource(column, slice(row, row + 1))[0])
 
-    def port_conflicts(self, shape: PodShape) -> Mask:
-        """The nodes on which a host port of `shape` is taken."""
-        return self.columns.mask(self.ports.conflicting_nodes(shape.host_ports))
+    def nodes_with_port_conflict(self, shape: PodShape) -> Mask:
+        return self.columns.mask_of_names(self.ports.conflicting_nodes(shape.host_ports))
 
     def count_fitting_pods(self, shape: PodShape, rows: Rows | slice, limit: int) -> NDArray[np.int64]:
         """Count how many more Pods of `shape` fit on each of `rows` by resources and ports, up to `limit`.
@@ -352,14 +349,14 @@ class NodeUsage:
             for column, amount in ask.columns:
                 fits = np.minimum(fits, self.free(column, rows) // amount)
             for column, amount in ask.if_offered:
-                offered = self.nodes_limited_by(column, rows)
+                offered = self.nodes_enforcing_resource(column, rows)
                 fits = np.where(offered, np.minimum(fits, self.free(column, rows) // amount), fits)
         if shape.host_ports and self.profile.checks_ports:
-            fits = np.minimum(fits, np.where(self.port_conflicts(shape)[rows], 0, 1))
+            fits = np.minimum(fits, np.where(self.nodes_with_port_conflict(shape)[rows], 0, 1))
         return np.maximum(fits, 0).astype(np.int64)
 
     def count_fitting_pods_at(self, shape: PodShape, row: int, limit: int) -> int:
-        """`count_fitting_pods` of one node, without numpy, which is slow for one element."""
+        """Count the further Pods that fit on one node, without numpy, which is slow for one element."""
         if shape.host_ports or shape.from_devices or self._allows_overcommit:
             return int(self.count_fitting_pods(shape, np.array([row]), limit)[0])
         ask = self.request_vector(shape)
@@ -399,7 +396,7 @@ class NodeUsage:
         )
 
     def score_input_at(self, shape: PodShape, row: int) -> ScoreInputAt:
-        """`score_input` of one node, without numpy."""
+        """Return the amounts that score one more Pod on a single node, without numpy."""
         # pods, cpu, memory, others; of what is used, then cpu and memory as scores count them
         _, more_cpu, more_memory, *_, scored_cpu, scored_memory = self.request_vector(shape).amounts
         _, cpu, memory, *_ = self.allocatable[:, row].tolist()
@@ -416,7 +413,6 @@ class NodeUsage:
         )
 
     def assume(self, row: int, shape: PodShape) -> None:
-        """Assume a Pod of `shape` on the node in `row`."""
         self.assume_all([row], shape)
 
     def assume_all(
@@ -429,7 +425,7 @@ class NodeUsage:
             shape = shape.without_claims
         self._add_usage(rows, shape, 1, informed)
         if shape.host_ports:
-            ports = self._writable_ports()
+            ports = self._copy_ports_if_shared()
             for row in rows:
                 ports.reserve(self.columns.names[row], shape.host_ports)
 
@@ -443,7 +439,7 @@ class NodeUsage:
             self.expected.setdefault(row, []).append(shape.peer)
 
     def reserve_all(self, counts: Mapping[int, int], shape: PodShape) -> None:
-        """`reserve` for so many Pods on each row, which no rule about other Pods sees."""
+        """Reserve resources for `counts` Pods on each row. Affinity and spread rules do not see them."""
         taken = self.usage_per_pod(shape)
         if self._reserved is None:
             self._reserved = np.zeros_like(self.used)
@@ -452,16 +448,16 @@ class NodeUsage:
         )
         self.touched.extend(counts)
         for row in counts if shape.host_ports else ():
-            self._writable_ports().reserve(self.columns.names[row], shape.host_ports)
+            self._copy_ports_if_shared().reserve(self.columns.names[row], shape.host_ports)
 
     def forget(self, row: int, shape: PodShape) -> None:
-        """Undo `assume`. Of Pods with claims, the last one must be taken off first."""
+        """Take an assumed Pod off its node. Of Pods with claims, the last one must be taken off first."""
         if self.claims is not None and shape.claimant is not None:
             self.claims.unreserve(shape.claimant, row)
             shape = shape.without_claims
         self._add_usage([row], shape, -1)
         if shape.host_ports:
-            self._writable_ports().release(self.columns.names[row], shape.host_ports)
+            self._copy_ports_if_shared().release(self.columns.names[row], shape.host_ports)
 
     def forget_all(self, counts: Mapping[int, int], shape: PodShape) -> None:
         """Take Pods of `shape` off their nodes, so many for each row.
@@ -473,7 +469,7 @@ class NodeUsage:
         self.used[:, list(counts)] -= taken[:, np.newaxis] * np.array(list(counts.values()))
         self.touched.extend(counts)
         if shape.host_ports:
-            ports = self._writable_ports()
+            ports = self._copy_ports_if_shared()
             for row, count in counts.items():
                 for _ in range(count):
                     ports.release(self.columns.names[row], shape.host_ports)
@@ -482,8 +478,7 @@ class NodeUsage:
                 self._notify_listeners(shape.peer, row, -count)
 
     def get_or_add_listener(self, make: Callable[["NodeUsage", PodShape], W], shape: PodShape) -> W:
-        """`make(self, shape)`, made once. It is informed of all Pods that are assumed or taken off, also of
-        those from before it was made."""
+        """Return the listener of `shape`, made once. It also counts the Pods placed before that."""
         listener = self._listeners.get(shape)
         if listener is None:
             listener = self._listeners[shape] = make(self, shape)
@@ -491,13 +486,13 @@ class NodeUsage:
                 listener.count_placed_pod(peer, row, times)
         return cast("W", listener)
 
-    def _writable_ports(self) -> HostPorts:
+    def _copy_ports_if_shared(self) -> HostPorts:
         if self._shares_ports:
             self.ports, self._shares_ports = self.ports.copy(), False
         return self.ports
 
     def cached(self, make: Callable[["NodeUsage", A], K], about: A) -> K:
-        """The cache `make(self, about)`, up to date. The least recently used one is dropped first."""
+        """Return the updated cache `make(self, about)`. The least recently used one is dropped first."""
         cache: K | None = self._caches.pop((make, about), None)
         if cache is None:
             cache = self._inherit_cache(make, about)
@@ -550,7 +545,7 @@ class NodeUsage:
         column = self.columns.column
         return [
             (name, column[name])
-            for name in self.profile.other_resources
+            for name in self.profile.extra_scored_resources
             if name in column and (name == EPHEMERAL_STORAGE or ask.taken[column[name]])
         ]
 

@@ -6,7 +6,7 @@ by name; a property test compares them. There are three ways to it, by what one 
 
 - **Many Pods, no rules about other Pods.** A placement changes only its own node, so that one look at all
   nodes gives a whole run of placements (`greedy_order`). It ends early where a placement would change the
-  scores of other nodes (`_count_valid_placements`); the next run begins with new scores.
+  scores of other nodes (`_count_placements_before_rescore`); the next run begins with new scores.
 - **Few Pods, no rules about other Pods.** The scores of all nodes are cached for each shape, and updated for
   the nodes that have changed (`NodeRanking`).
 - **Rules about other Pods.** A placement can change every node. The loop runs, but it caches what only a
@@ -28,12 +28,12 @@ from ganger.domain.nodes.node_columns import Mask, Points, Rows
 from ganger.domain.nodes.node_usage import NodeCache, NodeUsage
 from ganger.domain.nodes.plugins.registry import FACTS_SCORES, TOPOLOGY_SCORES
 from ganger.domain.nodes.score import (
+    plugin_weight,
     score_by_claims,
-    score_by_facts,
+    score_by_node_properties,
     score_by_usage,
     score_by_usage_at,
     score_nodes,
-    weight_of,
 )
 from ganger.domain.nodes.topology_counts import TopologyCounts, relevant_topology_counts
 
@@ -65,10 +65,10 @@ def place_pods(usage: NodeUsage, shape: PodShape, count: int) -> list[int]:
     if (counts := relevant_topology_counts(usage, shape)) is not None:
         return _place_with_inter_pod_rules(usage, shape, counts, count)
     if count <= _MAX_PLACED_SINGLY and len(usage) and not shape.host_ports:
-        return _place_one_by_one(usage, shape, count)
+        return _place_pods_one_by_one(usage, shape, count)
     placed: list[int] = []
     while len(placed) < count:
-        rows = _next_placements(usage, shape, count - len(placed))
+        rows = _rows_for_next_pods(usage, shape, count - len(placed))
         if not rows:
             break
         usage.assume_all(rows, shape)
@@ -90,8 +90,8 @@ def _place_pod_with_claims(usage: NodeUsage, shape: PodShape) -> list[int]:
     return [row]
 
 
-def _place_one_by_one(usage: NodeUsage, shape: PodShape, count: int) -> list[int]:
-    """`place_pods` for a few Pods, one by one.
+def _place_pods_one_by_one(usage: NodeUsage, shape: PodShape, count: int) -> list[int]:
+    """Assume a few Pods, each on the node that is then the best, and return their rows.
 
     The ranking stays for the next time that the shape is tried.
     """
@@ -104,13 +104,13 @@ def _place_one_by_one(usage: NodeUsage, shape: PodShape, count: int) -> list[int
     return placed
 
 
-def _next_placements(usage: NodeUsage, shape: PodShape, count: int) -> list[int]:
+def _rows_for_next_pods(usage: NodeUsage, shape: PodShape, count: int) -> list[int]:
     """The rows of the next placements, as many as follow from one look at the nodes; none if none fits."""
     rows = np.flatnonzero(feasible_nodes(usage, shape))
     if len(rows) == 0 or (len(rows) == 1 and count == 1):
         return list(map(int, rows))
     eligible = node_eligibility(usage, shape)
-    facts = score_by_facts(eligible, rows, usage.profile.weights)
+    facts = score_by_node_properties(eligible, rows, usage.profile.weights)
     heads = facts + _resource_scores(usage, shape, rows)
     if count == 1:
         return [int(rows[np.argmax(heads)])]
@@ -118,24 +118,23 @@ def _next_placements(usage: NodeUsage, shape: PodShape, count: int) -> list[int]
     def count_fitting_pods(nodes: Numbers) -> Numbers:
         return usage.count_fitting_pods(shape, rows[nodes], limit=count)
 
-    def points(nodes: Numbers, steps: Numbers) -> Numbers:
+    def score_of_nth_pod(nodes: Numbers, steps: Numbers) -> Numbers:
         return facts[nodes] + score_by_usage(usage, shape, rows[nodes], placed=steps)
 
-    nodes, steps = greedy_order(heads, count_fitting_pods, points, count)
+    nodes, steps = greedy_order(heads, count_fitting_pods, score_of_nth_pod, count)
     if not eligible.indifferent:
         fills = steps + 1 == count_fitting_pods(nodes)  # the last Pod that fits on its node
-        nodes = nodes[: _count_valid_placements(eligible, rows, nodes, fills)]
+        nodes = nodes[: _count_placements_before_rescore(eligible, rows, nodes, fills)]
     return list(map(int, rows[nodes]))
 
 
 def _resource_scores(usage: NodeUsage, shape: PodShape, rows: Rows) -> Numbers:
-    """`score_by_usage` for the next Pod on `rows`."""
     if len(rows) * _GATHER_RATIO < len(usage):
         return score_by_usage(usage, shape, rows)
     return score_by_usage(usage, shape)[rows]
 
 
-def _count_valid_placements(eligible: Eligibility, rows: Rows, nodes: Numbers, fills: Mask) -> int:
+def _count_placements_before_rescore(eligible: Eligibility, rows: Rows, nodes: Numbers, fills: Mask) -> int:
     """Count the placements on `nodes` that are made before the scores of other nodes change.
 
     Scores for taints and node affinity are relative to the highest raw score of all nodes on which the Pod
@@ -199,11 +198,11 @@ class _FeasibleNodes:
     def __init__(self, eligible: Eligibility, counts: TopologyCounts, mask: Mask, weights: Weights) -> None:
         self.mask = mask
         self.rows = np.flatnonzero(mask)
-        self._facts = None if eligible.indifferent else score_by_facts(eligible, self.rows, weights)
+        self._facts = None if eligible.indifferent else score_by_node_properties(eligible, self.rows, weights)
         self._topology = [
             (plugin.make_scorer(counts, self.rows), weight)
             for plugin in TOPOLOGY_SCORES
-            if (weight := weight_of(plugin, weights))
+            if (weight := plugin_weight(plugin, weights))
         ]
 
     def best_row(self, points: Numbers) -> int:
@@ -238,7 +237,6 @@ class _LookAhead:
         """By row, the scores of the Pods from number `_LOOKAHEAD_PODS` on, as far as they are known."""
 
     def record_placement(self, row: int) -> None:
-        """Update `open` and `points` after a Pod was put on the node in `row`."""
         self._left[row] -= 1
         if self._left[row] == 0:
             self.open[row] = False
@@ -246,19 +244,21 @@ class _LookAhead:
         placed = self._placed[row] = self._placed.get(row, 0) + 1
         if placed < _LOOKAHEAD_PODS:
             if placed == len(self._levels):
-                self._levels.append(self._scores(self._every, np.full_like(self._every, placed)))
+                self._levels.append(
+                    self._resource_scores_for_nth_pod(self._every, np.full_like(self._every, placed))
+                )
             self.points[row] = self._levels[placed][row]
             return
         deeper = self._deeper.get(row, self.points[:0])
         if placed - _LOOKAHEAD_PODS == len(deeper):
             steps = np.arange(placed, _LOOKAHEAD_GROWTH * placed)
             deeper = self._deeper[row] = np.concatenate(
-                [deeper, self._scores(np.full_like(steps, row), steps)]
+                [deeper, self._resource_scores_for_nth_pod(np.full_like(steps, row), steps)]
             )
         self.points[row] = deeper[placed - _LOOKAHEAD_PODS]
 
-    def _scores(self, rows: Rows, steps: Numbers) -> Numbers:
-        """The score of Pod number `steps`, from 0, on the nodes in `rows`."""
+    def _resource_scores_for_nth_pod(self, rows: Rows, steps: Numbers) -> Numbers:
+        """Return the score of Pod number `steps`, counted from 0, on the nodes in `rows`."""
         return score_by_usage(self._usage, self._shape, rows, placed=steps)
 
 
@@ -286,7 +286,7 @@ class NodeRanking(NodeCache):
         super().__init__(usage)
         self._shape, self._weights = shape, usage.profile.weights
         self._eligible = node_eligibility(usage, shape)
-        outer = usage.unchanged_outer()
+        outer = usage.outer_usage_if_unchanged()
         if outer is None:
             self._fits = self._eligible.allowed & (usage.count_fitting_pods(shape, slice(None), limit=1) > 0)
             self._points = score_by_usage(usage, shape)
@@ -304,22 +304,21 @@ class NodeRanking(NodeCache):
 
     def total_scores(self, rows: Rows) -> Points:
         """The scores of `rows`, if other filters leave only these of the nodes on which the Pod fits."""
-        return self._points[rows] + score_by_facts(self._eligible, rows, self._weights)
+        return self._points[rows] + score_by_node_properties(self._eligible, rows, self._weights)
 
     def _score_all(self) -> None:
-        """Compute the total scores of all nodes: for resources, and for facts such as taints."""
         rows = np.flatnonzero(self._fits)
         total = self._points
         if not self._eligible.indifferent:
             self._facts: Points = np.zeros_like(self._points)
-            self._facts[rows] = score_by_facts(self._eligible, rows, self._weights)
+            self._facts[rows] = score_by_node_properties(self._eligible, rows, self._weights)
             total = self._points + self._facts
         self._total: Points = np.where(self._fits, total, _DOES_NOT_FIT)
 
     def _unshare_arrays(self) -> None:
         self._fits, self._points, self._total = self._fits.copy(), self._points.copy(), self._total.copy()
 
-    def _update(self, usage: NodeUsage, touched: list[int]) -> None:
+    def _recompute_rows(self, usage: NodeUsage, touched: list[int]) -> None:
         if len(touched) <= _FEW_NODES:
             self._update_node_by_node(usage, touched)
             return

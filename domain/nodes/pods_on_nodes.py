@@ -63,8 +63,8 @@ class PodsOnNodes:
                 self._with_terms.pop(peer, None)
         self._places.pop(peer, None)
 
-    def peers(self, *, with_terms: bool = False) -> Iterator[Peer]:
-        """Every Peer of a Pod on some node, or only those with affinity rules."""
+    def distinct_pod_peers(self, *, with_terms: bool = False) -> Iterator[Peer]:
+        """Yield what affinity rules see of the Pods on nodes, each Peer once; or only those with rules."""
         return iter(self._with_terms if with_terms else self._nodes)
 
     def counts_by_row(self, peer: Peer, columns: NodeColumns) -> PodCountsByRow:

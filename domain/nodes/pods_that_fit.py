@@ -13,15 +13,14 @@ from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.nodes.node_columns import AmountArray
 
 
-def pods_that_fit(resources: Iterable[tuple[int, int]]) -> int:
+def count_pods_that_fit(resources: Iterable[tuple[int, int]]) -> int:
     """Count the Pods that fit on one node, by pairs of free amount and request. One must be requested."""
     return max(min(free // request for free, request in resources if request), 0)
 
 
-def pods_that_fit_each(
+def count_pods_that_fit_per_node(
     resources: Iterable[tuple[AmountArray, int]], limits: AmountArray
 ) -> NDArray[np.int64]:
-    """Count the Pods that fit on each of many nodes, up to their `limits`."""
     for free, request in resources:
         limits = np.minimum(limits, free // request)
     return np.maximum(limits, 0).astype(np.int64)

@@ -39,18 +39,18 @@ class Scores(msgspec.Struct, frozen=True):
     total: Points
 
 
-_POINTS_AT = tuple((plugin.points_at, attrgetter(plugin.weight)) for plugin in USAGE_SCORES)
+_POINTS_AT = tuple((plugin.score_single_node, attrgetter(plugin.weight)) for plugin in USAGE_SCORES)
 """Each usage score's `points_at` and weight getter, bound once: they run for every placed Pod."""
 
 
-def weight_of(plugin: Score, weights: Weights) -> int:
+def plugin_weight(plugin: Score, weights: Weights) -> int:
     weight: int = getattr(weights, plugin.weight)
     return weight
 
 
 def score_nodes(usage: NodeUsage, shape: PodShape, rows: Rows) -> Scores:
     """Score `rows`, which must be all feasible nodes: some plugins weigh them against each other."""
-    by_plugin = _claim_points(usage, shape, rows)
+    by_plugin = _claim_points_by_plugin(usage, shape, rows)
     shape = shape.without_claims
     eligible, around = node_eligibility(usage, shape), relevant_topology_counts(usage, shape)
     load, ask = usage.score_input(shape, rows), usage.request_vector(shape)
@@ -64,18 +64,18 @@ def score_nodes(usage: NodeUsage, shape: PodShape, rows: Rows) -> Scores:
     total = np.zeros(len(rows), dtype=np.int64)
     scoring = [plugin for plugin in SCORES if plugin.name in by_plugin]
     for plugin in scoring:
-        total += by_plugin[plugin.name] * weight_of(plugin, usage.profile.weights)
+        total += by_plugin[plugin.name] * plugin_weight(plugin, usage.profile.weights)
     in_order = {plugin.name: by_plugin[plugin.name] for plugin in scoring}
     for other, points in eligible.added:
         in_order[other.name] = points[rows]
         total += in_order[other.name] * other.weight
     if usage.profile.packs_gpus:
-        in_order[gpu_packing.NAME] = gpu_packing.points(usage, shape, rows)
+        in_order[gpu_packing.NAME] = gpu_packing.packing_scores(usage, shape, rows)
         total += in_order[gpu_packing.NAME] * gpu_packing.WEIGHT
     return Scores(rows, in_order, total)
 
 
-def _claim_points(usage: NodeUsage, shape: PodShape, rows: Rows) -> dict[str, Points]:
+def _claim_points_by_plugin(usage: NodeUsage, shape: PodShape, rows: Rows) -> dict[str, Points]:
     """The points of those plugins about claims that have something to check for the Pod."""
     if usage.claims is None or shape.claimant is None or not len(rows):
         return {}
@@ -85,40 +85,41 @@ def _claim_points(usage: NodeUsage, shape: PodShape, rows: Rows) -> dict[str, Po
 
 def score_by_claims(usage: NodeUsage, shape: PodShape, rows: Rows) -> Points:
     """The part of the total that depends on volumes and devices, for all feasible nodes `rows`."""
-    found, weights = _claim_points(usage, shape, rows), usage.profile.weights
-    weighted = (found[each.name] * weight_of(each, weights) for each in CLAIM_SCORES if each.name in found)
+    found, weights = _claim_points_by_plugin(usage, shape, rows), usage.profile.weights
+    weighted = (
+        found[each.name] * plugin_weight(each, weights) for each in CLAIM_SCORES if each.name in found
+    )
     return sum(weighted, np.zeros(len(rows), dtype=np.int64))
 
 
 def score_by_usage(
     usage: NodeUsage, shape: PodShape, rows: Rows | slice = slice(None), placed: Points | int = 0
 ) -> Points:
-    """The part of the total that depends on what is in use, for one more Pod on each of `rows` after
-    `placed` more."""
+    """Return the resource part of the total score for one more Pod on `rows`, after `placed` others."""
     load, ask, profile = usage.score_input(shape, rows, placed), usage.request_vector(shape), usage.profile
     first, *others = USAGE_SCORES
-    points = first.points(load, ask, profile) * weight_of(first, profile.weights)
+    points = first.points(load, ask, profile) * plugin_weight(first, profile.weights)
     for plugin in others:
-        points = points + plugin.points(load, ask, profile) * weight_of(plugin, profile.weights)
+        points = points + plugin.points(load, ask, profile) * plugin_weight(plugin, profile.weights)
     if profile.packs_gpus:
-        points = points + gpu_packing.points(usage, shape, rows, placed) * gpu_packing.WEIGHT
+        points = points + gpu_packing.packing_scores(usage, shape, rows, placed) * gpu_packing.WEIGHT
     return points.astype(np.int64, copy=False)
 
 
 def score_by_usage_at(usage: NodeUsage, shape: PodShape, row: int) -> int:
-    """`score_by_usage` of one node, for which Python's integers cost a tenth of what arrays do."""
+    """Return the resource part of one node's score. Python's integers cost a tenth of what arrays do."""
     points = (
         None if usage.uses_big_ints else _sum_usage_scores_at(usage.score_input_at(shape, row), usage.profile)
     )
     if points is None:
         return int(score_by_usage(usage, shape, np.array([row]))[0])
     if usage.profile.packs_gpus:
-        points += gpu_packing.points_at(usage, shape, row) * gpu_packing.WEIGHT
+        points += gpu_packing.packing_score_of_node(usage, shape, row) * gpu_packing.WEIGHT
     return points
 
 
 def _sum_usage_scores_at(load: ScoreInputAt, profile: Profile) -> int | None:
-    """The total of one node; None if a score of this profile needs arrays."""
+    """Sum the weighted resource scores of one node; None if a score of this profile needs arrays."""
     total, weights = 0, profile.weights
     for points_at, weight in _POINTS_AT:
         points = points_at(load, profile)
@@ -128,14 +129,17 @@ def _sum_usage_scores_at(load: ScoreInputAt, profile: Profile) -> int | None:
     return total
 
 
-def score_by_facts(eligible: Eligibility, rows: Rows, weights: Weights) -> Points:
-    """The part of the total that stays as long as the same nodes are feasible, for `rows`."""
+def score_by_node_properties(eligible: Eligibility, rows: Rows, weights: Weights) -> Points:
+    """Return the part of the total score from taints, node affinity, images and added plugins.
+
+    It stays the same as long as the same nodes are feasible.
+    """
     if eligible.indifferent:
-        alike = sum(plugin.if_alike * weight_of(plugin, weights) for plugin in FACTS_SCORES)
+        alike = sum(plugin.if_alike * plugin_weight(plugin, weights) for plugin in FACTS_SCORES)
         return np.full(len(rows), alike, dtype=np.int64)
     total = np.zeros(len(rows), dtype=np.int64)
     for plugin, raw in zip(FACTS_SCORES, eligible.raw, strict=True):
-        total += plugin.points(raw[rows]) * weight_of(plugin, weights)
+        total += plugin.points(raw[rows]) * plugin_weight(plugin, weights)
     for other, points in eligible.added:
         total += points[rows] * other.weight
     return total

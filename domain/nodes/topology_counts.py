@@ -3,7 +3,7 @@
 Everything that InterPodAffinity and PodTopologySpread read of other Pods is such a count. For example, a
 required anti-affinity term rules out the domains in which the number of Pods that match it is not 0. All
 counts for a shape are made once in a cycle, by Peer and not by Pod. A placement then adds to one domain of
-some of them (`TopologyCounts.note`).
+some of them (`TopologyCounts.count_placed_pod`).
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -26,7 +26,7 @@ from ganger.domain.kube.pod_affinity import (
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import DEFAULT_PROFILE, Profile
 from ganger.domain.nodes.node_columns import Mask, NodeColumns, Rows
-from ganger.domain.nodes.node_selection import selected_nodes, untolerated_nodes
+from ganger.domain.nodes.node_selection import nodes_selected_by_pod, nodes_with_untolerated_taint
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.pods_on_nodes import PodCountsByRow, PodsOnNodes
 
@@ -41,8 +41,8 @@ def relevant_topology_counts(usage: NodeUsage, shape: PodShape) -> "TopologyCoun
     """The counts for `shape` in `usage`; None if no rule about other Pods makes a difference to it."""
     if shape.peer is None:
         return None
-    found = topology_counts_of(usage, shape)
-    return found if found.affects_placement or found.is_affected_by_any(usage.expected) else None
+    counts = topology_counts_of(usage, shape)
+    return counts if counts.affects_placement or counts.is_affected_by_any(usage.expected) else None
 
 
 def topology_counts_of(usage: NodeUsage, shape: PodShape) -> "TopologyCounts":
@@ -90,17 +90,14 @@ class DomainCounts:
         return self._around
 
     def add(self, places: PodCountsByRow, weight: int) -> None:
-        """Count the Pods at `places`, each with `weight`."""
         np.add.at(self._sums, self._target[places.rows], places.counts * weight)
         self._sums[-1] = 0
         self._around = None
 
-    def count_at(self, row: int) -> int:
-        """Return the count of the domain of the node in `row`."""
+    def count_in_domain_of(self, row: int) -> int:
         return int(self._sums[self.domains[row]])
 
-    def add_one(self, row: int, amount: int) -> None:
-        """Count `amount` on the node in `row`."""
+    def add_on_node(self, row: int, amount: int) -> None:
         domain = self._target[row]
         if domain >= 0:
             self._sums[domain] += amount
@@ -127,9 +124,9 @@ class TopologyCounts:
 
     - `needed`, `avoided`: Pods that match each required affinity term, or anti-affinity term, of the shape.
     - `hard`, `soft`: Pods that each of its spread constraints counts.
-    - `has_untolerated_taint`: by topology key, the required anti-affinity terms of other Pods that match the
+    - `repelled`: by topology key, the required anti-affinity terms of other Pods that match the
       shape.
-    - `zone_preferences`: by topology key, the weights of all preferences that match, of the shape and of
+    - `preferred_counts`: by topology key, the weights of all preferences that match, of the shape and of
       others.
     - `first`: whether the shape matches its own affinity terms, so that a first Pod fits without any near it.
 
@@ -166,8 +163,8 @@ class TopologyCounts:
         self.first = self._matches_all_terms(self._terms.affinity, shape.peer)
         self._shares: dict[Peer, list[tuple[DomainCounts, int]]] = {}
         looks_at_all = bool(shape.spread) or shape.peer.terms is not None
-        for peer in pods_on_nodes.peers(with_terms=not looks_at_all):
-            shares = self._increments_for(peer)
+        for peer in pods_on_nodes.distinct_pod_peers(with_terms=not looks_at_all):
+            shares = self._count_increments_for_pod(peer)
             if shares:
                 places = pods_on_nodes.counts_by_row(peer, columns)
                 for tally, weight in shares:
@@ -191,16 +188,13 @@ class TopologyCounts:
         return part
 
     def count_placed_pod(self, peer: Peer, row: int, times: int) -> None:
-        """Count `times` more Pods like `peer` on the node in `row`."""
-        for tally, weight in self._increments_for(peer):
-            tally.add_one(row, weight * times)
+        for tally, weight in self._count_increments_for_pod(peer):
+            tally.add_on_node(row, weight * times)
 
     def is_affected_by(self, peer: Peer) -> bool:
-        """Whether a Pod like `peer` changes any of the counts."""
-        return bool(self._increments_for(peer))
+        return bool(self._count_increments_for_pod(peer))
 
     def is_affected_by_any(self, expected: Mapping[int, Iterable[Peer]]) -> bool:
-        """Whether one of the Pods in `expected`, by row, changes any of the counts."""
         return any(self.is_affected_by(peer) for peers in expected.values() for peer in peers)
 
     @property
@@ -209,21 +203,22 @@ class TopologyCounts:
         tallies = [*self.repelled.values(), *self.preferred_counts.values()]
         own = bool(self.hard or self.soft or self.needed or self.avoided)
         return (
-            own or any(tally.by_domain.any() for tally in tallies) or bool(self._increments_for(self._peer))
+            own
+            or any(tally.by_domain.any() for tally in tallies)
+            or bool(self._count_increments_for_pod(self._peer))
         )
 
-    def _increments_for(self, peer: Peer) -> list[tuple[DomainCounts, int]]:
-        """The counts that a Pod like `peer` changes, and by how much."""
+    def _count_increments_for_pod(self, peer: Peer) -> list[tuple[DomainCounts, int]]:
         shares = self._shares.get(peer)
         if shares is None:
             shares = self._shares[peer] = [
-                *self._counts_for_own_rules(peer),
-                *self._counts_for_rules_of_others(peer),
+                *self._increments_by_own_rules(peer),
+                *self._increments_by_peer_rules(peer),
             ]
         return shares
 
-    def _counts_for_own_rules(self, peer: Peer) -> Iterator[tuple[DomainCounts, int]]:
-        """`_increments_for` by the rules of this shape."""
+    def _increments_by_own_rules(self, peer: Peer) -> Iterator[tuple[DomainCounts, int]]:
+        """Yield the counts that a Pod like `peer` changes under this shape's rules, and by how much."""
         terms = self._terms
         if terms.affinity and self._matches_all_terms(terms.affinity, peer):
             yield from ((tally, 1) for tally in self.needed)
@@ -237,10 +232,11 @@ class TopologyCounts:
             if counts_for_spread(constraint, self._peer.namespace, peer):
                 yield tally, 1
 
-    def _counts_for_rules_of_others(self, peer: Peer) -> Iterator[tuple[DomainCounts, int]]:
-        """`_increments_for` by the rules of `peer`. A required affinity term about this shape counts as a
-        preference
-        with the weight hardPodAffinityWeight."""
+    def _increments_by_peer_rules(self, peer: Peer) -> Iterator[tuple[DomainCounts, int]]:
+        """Yield the counts that the rules of `peer` change for this shape, and by how much.
+
+        A required affinity term counts as a preference with the weight hardPodAffinityWeight.
+        """
         terms = peer.terms or _NO_TERMS
         weighted = [(self._hard_weight, term) for term in terms.affinity if self._hard_weight]
         weighted += [(preference.weight, preference.term) for preference in terms.preferred]
@@ -282,9 +278,9 @@ def _build_spread_counts(
         values, codes = columns.labels(constraint.topology_key)
         counted = keyed.copy()
         if constraint.honors_affinity:
-            counted &= selected_nodes(columns, shape)
+            counted &= nodes_selected_by_pod(columns, shape)
         if constraint.honors_taints:
-            counted &= ~untolerated_nodes(columns, shape)
+            counted &= ~nodes_with_untolerated_taint(columns, shape)
         if not constraint.hard and constraint.topology_key == HOSTNAME:
             tally = DomainCounts(np.where(codes >= 0, np.arange(len(columns)), -1), len(columns))
         else:

@@ -21,7 +21,6 @@ class FilterVerdict(msgspec.Struct, frozen=True):
 
     @property
     def refused_nodes(self) -> Mask:
-        """The nodes that are ruled out, for any reason."""
         refused = np.zeros_like(self.unresolvable)
         for nodes in self.reasons.values():
             refused |= nodes
@@ -36,6 +35,5 @@ class FilterVerdict(msgspec.Struct, frozen=True):
 
 
 def unresolvable_verdict(name: str, reason: str, refused: Mask) -> FilterVerdict:
-    """The verdict of filter `name` where it gives one reason and preemption helps nowhere."""
     refused = compress_if_constant(refused)
     return FilterVerdict(name, {reason: refused}, refused)

@@ -13,15 +13,15 @@ from ganger.domain.workloads.read_kinds.events import (
     KUBE_EVENT,
     SLOTS,
     SUCCESSES,
-    is_eviction,
-    slot_key,
+    is_eviction_event,
+    stored_event_key,
 )
 from ganger.domain.workloads.read_kinds.field_selection import encode_within_limit, trim_message
 from ganger.domain.workloads.reporters.kai import EVICTION_ANNOTATIONS
 from ganger.domain.workloads.reporters.karpenter import NODE_CLAIM_EVENT_NAMESPACE, is_failed_launch
 from ganger.domain.workloads.reporters.kubelet import PULLED, PULLING, STARTED
-from ganger.domain.workloads.trimming.observed_manifests import digest_of, validate_name
-from ganger.domain.workloads.trimming.trimmed_objects import Reference, TrimmedEvent
+from ganger.domain.workloads.trimming.observed_manifests import digest_of, validate_indexable_name
+from ganger.domain.workloads.trimming.trimmed_objects import EventObjectRef, TrimmedEvent
 
 MAX_SLOTS_PER_REASON: Final = 3
 """Slots of an object that one reason may take, so that a flood does not push out the others."""
@@ -36,7 +36,7 @@ _SECRET_KIND_WORDS: Final = ("Certificate", "Secret")
 
 
 class _Slot(NamedTuple):
-    """The logged state of the Event with the key `event`. The names and types are in users' stores."""
+    """One of the few places for an object's Events in the log. The names and types are in users' stores."""
 
     number: int
     event: str
@@ -60,7 +60,7 @@ def is_worth_storing(event: TrimmedEvent) -> bool:
         event.reason in AUTOSCALER_REASONS or event.reporter.startswith(_AUTOSCALERS)
     ):
         return True
-    is_routine = event.type in ("", "Normal") and not is_eviction(event.reason, event.text)
+    is_routine = event.type in ("", "Normal") and not is_eviction_event(event.reason, event.text)
     if is_routine or event.reason == "FailedScheduling":
         return False
     if about.api_version == "v1":
@@ -77,9 +77,9 @@ def may_be_worth_storing(event: TrimmedEvent) -> bool:
     return is_worth_storing(event) or event.reason in (*SUCCESSES, PULLING, STARTED)
 
 
-def _involved_object(event: TrimmedEvent) -> Reference:
+def _involved_object(event: TrimmedEvent) -> EventObjectRef:
     """Return the object of `event`. A NodeClaim goes by its name, which is all that a Pod's Event has."""
-    about = event.about
+    about = event.subject_ref
     if about.namespace or not is_failed_launch(about.kind, event.reason):
         return about
     return msgspec.structs.replace(about, namespace=NODE_CLAIM_EVENT_NAMESPACE, uid=about.name)
@@ -88,29 +88,29 @@ def _involved_object(event: TrimmedEvent) -> Reference:
 class EventSlots:
     """The stored Events of all objects. `subjects_of` gives the objects whose history shows an Event."""
 
-    def __init__(self, journal: Journal, subjects_of: Callable[[Reference], tuple[str, ...]]) -> None:
+    def __init__(self, journal: Journal, subjects_of: Callable[[EventObjectRef], tuple[str, ...]]) -> None:
         self._subjects_of = subjects_of
-        self._slots = journal.open("eventSlots", tuple[str, str], tuple[_Slot, ...])
+        self._slots = journal.open_dict("eventSlots", tuple[str, str], tuple[_Slot, ...])
         """By namespace and uid of the object."""
-        self._about = journal.open("eventAbout", str, tuple[str, str])
+        self._about = journal.open_dict("eventAbout", str, tuple[str, str])
         """That object, by the key of a stored Event."""
 
     def __iter__(self) -> Iterator[str]:
         return iter(self._about)
 
-    def ends_warning(self, event: TrimmedEvent) -> bool:
+    def may_resolve_stored_warning(self, event: TrimmedEvent) -> bool:
         """Whether `event` reports a success, and its object has a stored Event that this may end."""
-        about = event.about
+        about = event.subject_ref
         if event.reason not in SUCCESSES or event.metadata.namespace not in (None, about.namespace):
             return False
         return bool(self._slots.get((about.namespace, about.uid or about.key), ()))
 
     def put(self, event: TrimmedEvent, at: int) -> Iterator[ObjectObserved | ObjectGone]:
         """Store `event`, unless all its slots have newer ones. `at` is its time if it has none."""
-        about, name = _involved_object(event), validate_name(event.metadata.key)
+        about, name = _involved_object(event), validate_indexable_name(event.metadata.key)
         place = about.namespace, about.uid or about.key
-        for each in (slot_key(*place, 0), f"{about.kind}/{about.key}", event.metadata.uid):
-            validate_name(each)
+        for each in (stored_event_key(*place, 0), f"{about.kind}/{about.key}", event.metadata.uid):
+            validate_indexable_name(each)
         reason, message = event.reason[:_MAX_REASON_LENGTH], trim_message(event.message or event.note)
         first = event.first_time or event.last_time or event.metadata.creation_timestamp
         since = parse_rfc3339(first) if first else at
@@ -128,7 +128,7 @@ class EventSlots:
         number = _choose_slot(new, slots)
         if number is None:
             return
-        key = slot_key(*place, number)
+        key = stored_event_key(*place, number)
         notes = event.metadata.annotations or {}
         eviction = {field: notes[each][:253] for each, field in EVICTION_ANNOTATIONS.items() if each in notes}
         body = encode_within_limit(
@@ -157,7 +157,6 @@ class EventSlots:
                 yield from self.drop(oldest.event)
 
     def drop(self, name: str) -> Iterator[ObjectGone]:
-        """Remove the Event with the key `name`, and yield ObjectGone if it was stored."""
         place = self._about.pop(name)
         if place is None:
             return
@@ -167,7 +166,7 @@ class EventSlots:
             self._slots[place] = tuple(each for each in slots if each is not gone)
         else:
             self._slots.pop(place)
-        yield ObjectGone(key=slot_key(*place, gone.number), kind=KUBE_EVENT.name, uid=gone.uid)
+        yield ObjectGone(key=stored_event_key(*place, gone.number), kind=KUBE_EVENT.name, uid=gone.uid)
 
 
 def _choose_slot(new: _Slot, slots: tuple[_Slot, ...]) -> int | None:

@@ -62,8 +62,7 @@ class JournaledDict(Generic[Key, Value]):
             self._changes.append((key, None))
         return value
 
-    def trim(self, size: int) -> None:
-        """Remove the oldest entries beyond `size`."""
+    def drop_oldest_beyond(self, size: int) -> None:
         while len(self._entries) > size:
             self.pop(next(iter(self._entries)))
 
@@ -86,7 +85,7 @@ class Journal:
     def __len__(self) -> int:
         return sum(map(len, self._entries.values()))
 
-    def open(self, name: str, keys: type[Key], values: type[Value]) -> JournaledDict[Key, Value]:
+    def open_dict(self, name: str, keys: type[Key], values: type[Value]) -> JournaledDict[Key, Value]:
         """Return the dictionary `name`. Raises msgspec.DecodeError if the pages have other types."""
         entries = self._entries[name] = {}
         form: Any = list[tuple[keys, values | None]]  # type: ignore[valid-type]
@@ -99,8 +98,8 @@ class Journal:
                     entries[key] = value
         return JournaledDict(entries, self._changes.setdefault(name, []) if self._notes else None)
 
-    def next_page(self) -> JournalPage:
-        """The page to store after those so far."""
+    def take_page_of_changes(self) -> JournalPage:
+        """Return the changes since the last page, or all entries once compaction is due, for storing."""
         page = {name: changes for name, changes in self._changes.items() if changes}
         self._written += 1 + sum(map(len, page.values()))
         complete = self._written > 2 * len(self) + COMPACTION_SLACK

@@ -17,7 +17,7 @@ from ganger.domain.observing.journal import Journal
 from ganger.domain.workloads.trimming.observed_manifests import (
     check_readable,
     digest_of,
-    validate_name,
+    validate_indexable_name,
 )
 from ganger.domain.workloads.trimming.verdicts import ReportedVerdict
 
@@ -44,32 +44,31 @@ class KnownObjects:
     """The observed objects, `known` by kind and key. `on_gone` gives the events before a deletion."""
 
     def __init__(self, journal: Journal, on_gone: Callable[[Kind, str], Iterable[Payload]]) -> None:
-        self.known = journal.open("known", tuple[str, str], KnownObject)
+        self.known = journal.open_dict("known", tuple[str, str], KnownObject)
         self._on_gone = on_gone
         self.manifests = StoredManifestChecker()
 
-    def record(self, kind: Kind, key: str, uid: str, body: msgspec.Raw) -> Iterator[Payload]:
-        """Yield the event for an object that is new or has changed."""
-        known = self.known.get((kind.name, key))
-        if known is not None and known.uid != uid:
+    def log_if_new_or_changed(self, kind: Kind, key: str, uid: str, body: msgspec.Raw) -> Iterator[Payload]:
+        previous = self.known.get((kind.name, key))
+        if previous is not None and previous.uid != uid:
             yield from self.forget(kind, key)
-            known = None
+            previous = None
         digest = digest_of(body)
-        if known is not None and known.body == digest:
+        if previous is not None and previous.body == digest:
             return
         self.validate_manifest(kind, key, body)
-        word = "Added" if known is None else "Updated"
-        told = () if known is None else known.verdicts
-        self.known[kind.name, key] = KnownObject(uid, digest, verdicts=told)
+        word = "Added" if previous is None else "Updated"
+        verdicts = () if previous is None else previous.verdicts
+        self.known[kind.name, key] = KnownObject(uid, digest, verdicts=verdicts)
         fields: dict[str, Any] = {"key": key, "object": body}
         yield PAYLOADS[f"{kind.name}{word}"](**fields)
 
     def validate_manifest(self, kind: Kind, key: str, body: msgspec.Raw) -> None:
-        self.manifests.check(kind.name, validate_name(key), body)
+        self.manifests.check(kind.name, validate_indexable_name(key), body)
         check_readable(kind, key, body)
 
     def forget(self, kind: Kind, key: str) -> Iterator[Payload]:
-        """The events for an object that is gone, if it was there. It is not a Pod."""
+        """Forget an object other than a Pod, and yield its Deleted event if it was known."""
         if (known := self.known.pop((kind.name, key))) is not None:
             yield from self._on_gone(kind, key)
             fields: dict[str, Any] = {"key": key, "uid": known.uid}

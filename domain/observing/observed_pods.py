@@ -18,7 +18,7 @@ from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import PodTimes
 from ganger.domain.observing.known_objects import KnownObject
 from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
-from ganger.domain.state.stored_manifests import read_template
+from ganger.domain.state.stored_manifests import parse_pod_template_spec
 from ganger.domain.workloads.read_kinds.field_selection import as_json
 from ganger.domain.workloads.trimming.observed_manifests import digest_of
 from ganger.domain.workloads.trimming.trimmed_objects import (
@@ -27,7 +27,7 @@ from ganger.domain.workloads.trimming.trimmed_objects import (
     TrimmedCondition,
     TrimmedPod,
     TrimmedPodSpec,
-    decode_whole,
+    decode_without_nulls,
 )
 
 _DUMMY_POD_JSON: Final = (
@@ -88,7 +88,7 @@ class EncodedPod:
             "status": msgspec.structs.replace(pod.status, conditions=None),
         }
         body = msgspec.Raw(canonical_json(manifest))
-        if not _is_well_formed(pod):
+        if not _has_well_formed_metadata(pod):
             StoredManifestChecker().check(POD.name, pod.metadata.key, body)
         _validate_template_once(template.without_images)
         return body
@@ -107,7 +107,7 @@ def _parse_template(sent: bytes) -> _Template:
 @lru_cache(maxsize=4096)
 def _validate_template_once(template: bytes) -> None:
     StoredManifestChecker().check(POD.name, "a/a", msgspec.Raw(_DUMMY_POD_JSON % template))
-    read_template(template)
+    parse_pod_template_spec(template)
 
 
 @lru_cache(maxsize=256)
@@ -119,8 +119,8 @@ def encode_status(phase: str, start_time: str | None) -> msgspec.Raw:
     return msgspec.Raw(canonical_json({"phase": phase, "startTime": start_time}))
 
 
-def _is_well_formed(pod: TrimmedPod) -> bool:
-    """Whether all but the template is as API servers write it, so that it needs no further check."""
+def _has_well_formed_metadata(pod: TrimmedPod) -> bool:
+    """Whether all but the Pod's template is as API servers write it, so that it needs no further check."""
     metadata, group = pod.metadata, pod.spec.scheduling_group
     return bool(
         (pod.api_version, pod.kind) == ("v1", "Pod")
@@ -153,11 +153,11 @@ def _is_canonical_time(text: str | None) -> bool:
 
 
 def with_device_overhead(pod: TrimmedPod, source: Source) -> dict[str, Any] | None:
-    """`source`, which is `pod`, with what its devices take as overhead; None if they take nothing."""
+    """Return the Pod's manifest with what its devices take of the node as overhead; None if nothing."""
     entries = pod.status.extra_node_allocatable_resources
     if not entries or not pod.spec.node_name:
         return None
-    manifest = decode_whole(source)
+    manifest = decode_without_nulls(source)
     spec = manifest["spec"]
     total = next((each.requests for each in entries if not each.container_name), None)
     included = spec.get("resources", {}).get("requests", {})

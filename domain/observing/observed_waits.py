@@ -16,7 +16,12 @@ from ganger.domain.observing.journal import Journal
 from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
 from ganger.domain.workloads.gang_systems.adapter import ForeignGang
 from ganger.domain.workloads.gang_systems.kueue import Kueue
-from ganger.domain.workloads.trimming.trimmed_objects import Source, TrimmedMetadata, TrimmedPod, decode_whole
+from ganger.domain.workloads.trimming.trimmed_objects import (
+    Source,
+    TrimmedMetadata,
+    TrimmedPod,
+    decode_without_nulls,
+)
 from ganger.domain.workloads.trimming.verdicts import ADMITTED, GATED
 
 _LONGEST_WAIT_US: Final = 365 * 24 * 3600 * SECOND
@@ -49,8 +54,8 @@ class ObservedWaits:
 
     def __init__(self, journal: Journal, schedules: Callable[[], Sequence[str]]) -> None:
         self._schedules = schedules
-        self._pods = journal.open("waits", str, _PendingPod)
-        self._workloads = journal.open("admittedWorkloads", str, _AdmittedWorkload)
+        self._pods = journal.open_dict("waits", str, _PendingPod)
+        self._workloads = journal.open_dict("admittedWorkloads", str, _AdmittedWorkload)
         self._pods_with, self._workloads_with = _NameIndex(), _NameIndex()
         for key, pod in self._pods.items():
             self._pods_with.add(key, pod.names)
@@ -65,17 +70,17 @@ class ObservedWaits:
             self.drop_pod(key)
             return None
         if spec.scheduling_gates:
-            own = None
+            pod_wait = None
         elif before is None:
-            own = _initial_wait(pod, source, at)
+            pod_wait = _wait_of_first_seen_pod(pod, source, at)
         else:
-            own = before.own or Wait(since=at, ungated=True)
+            pod_wait = before.own or Wait(since=at, ungated=True)
         named = _KUEUE.gang_name_of(pod)
         names = (*([f"{pod.metadata.namespace}/{named}"] if named else ()), *_KUEUE.owner_uids_of(pod))
         if before is not None:
             self._pods_with.remove(key, before.names)
         self._pods_with.add(key, names)
-        return self._update_wait(key, _PendingPod(names, own, before and before.told), at)
+        return self._store_and_get_changed_wait(key, _PendingPod(names, pod_wait, before and before.told), at)
 
     def drop_pod(self, key: str) -> None:
         if (before := self._pods.pop(key)) is not None:
@@ -99,14 +104,14 @@ class ObservedWaits:
             self._workloads.pop(key)
         else:
             self._workloads[key] = now
-        for pod in self._pods_with.find((*old, *new)):
-            if (wait := self._update_wait(pod, self._pods[pod], at)) is not None:
+        for pod in self._pods_with.keys_with_any_name((*old, *new)):
+            if (wait := self._store_and_get_changed_wait(pod, self._pods[pod], at)) is not None:
                 yield pod, wait
 
-    def _update_wait(self, key: str, pod: _PendingPod, at: int) -> Wait | None:
-        """Store `pod`, and return its wait if that differs from the logged one."""
+    def _store_and_get_changed_wait(self, key: str, pod: _PendingPod, at: int) -> Wait | None:
+        """Store `pod`, and return since when it has waited; None if that is logged already."""
         wait = pod.own
-        if wait is not None and (workloads := self._workloads_with.find(pod.names)):
+        if wait is not None and (workloads := self._workloads_with.keys_with_any_name(pod.names)):
             # A finished Workload of the same job can stay beside the present one.
             created = max(_parse_plausible_time(self._workloads[each].created, at) for each in workloads)
             wait = Wait(admitted=wait.since, since=min(created, wait.since))
@@ -130,11 +135,11 @@ class _NameIndex:
             if not self._keys[name]:
                 del self._keys[name]
 
-    def find(self, names: Sequence[str]) -> list[str]:
+    def keys_with_any_name(self, names: Sequence[str]) -> list[str]:
         return sorted({key for name in names for key in self._keys.get(name, ())})
 
 
-def _initial_wait(pod: TrimmedPod, source: Source, at: int) -> Wait:
+def _wait_of_first_seen_pod(pod: TrimmedPod, source: Source, at: int) -> Wait:
     """The wait of a Pod that has no gates now, and of whose past nothing was observed."""
     generation, created = pod.metadata.generation, _parse_plausible_time(pod.metadata.creation_timestamp, at)
     if generation == 1:  # its spec has never changed
@@ -148,7 +153,7 @@ def _initial_wait(pod: TrimmedPod, source: Source, at: int) -> Wait:
 
 def _last_refusal_time(source: Source) -> str | None:
     """Return when a scheduler last wrote the reason of PodScheduled. It tries no Pod with gates."""
-    for entry in decode_whole(source)["metadata"].get("managedFields", ()):
+    for entry in decode_without_nulls(source)["metadata"].get("managedFields", ()):
         fields = entry
         for step in _PATH_OF_REASON:
             fields = fields.get(step) if isinstance(fields, dict) else None

@@ -55,20 +55,19 @@ from ganger.domain.observing.observed_pods import (
 )
 from ganger.domain.observing.observed_waits import ObservedWaits
 from ganger.domain.observing.read_objects import ReadObserver
-from ganger.domain.observing.resized_pods import with_counted_requests
+from ganger.domain.observing.resized_pods import with_requests_during_resize
 from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
-from ganger.domain.workloads.gang_systems.adapter import Adapter, ForeignGang
+from ganger.domain.workloads.gang_systems.adapter import ForeignGang, GangSystemAdapter
 from ganger.domain.workloads.gang_systems.kueue import Kueue
 from ganger.domain.workloads.gang_systems.registry import adapter_for_kind, verdict_from_event
-from ganger.domain.workloads.jobs.registry import READER_OF, Readers
-from ganger.domain.workloads.needed_kinds import DECLARED, EVENTS, OWN
-from ganger.domain.workloads.other_kinds import undeclared_job_kind
+from ganger.domain.workloads.jobs.registry import READER_OF, ReadersByKind
+from ganger.domain.workloads.needed_kinds import DECLARED, EVENTS, SCHEDULING_KINDS_BY_NAME
 from ganger.domain.workloads.read_kinds.field_selection import controlling_owner
 from ganger.domain.workloads.reporters.kubelet import PULLING, STARTED
 from ganger.domain.workloads.trimming.claim_fields import upgrade_to_v1
 from ganger.domain.workloads.trimming.observed_manifests import (
     GROUP_KINDS,
-    best_effort_key,
+    best_effort_object_key,
     conditions_in,
     convert_api_version,
     decode_as,
@@ -78,10 +77,10 @@ from ganger.domain.workloads.trimming.observed_manifests import (
     to_indexable_key,
     trimmed_manifest,
     user_written_fields,
-    validate_name,
+    validate_indexable_name,
 )
 from ganger.domain.workloads.trimming.trimmed_objects import (
-    Reference,
+    EventObjectRef,
     Source,
     TrimmedCondition,
     TrimmedEvent,
@@ -89,7 +88,7 @@ from ganger.domain.workloads.trimming.trimmed_objects import (
     TrimmedNode,
     TrimmedObject,
     TrimmedPod,
-    decode_whole,
+    decode_without_nulls,
 )
 from ganger.domain.workloads.trimming.verdicts import (
     ReportedVerdict,
@@ -97,6 +96,7 @@ from ganger.domain.workloads.trimming.verdicts import (
     verdicts_of_group,
     verdicts_of_pod,
 )
+from ganger.domain.workloads.undeclared_kinds import undeclared_job_kind
 
 Change = Literal["ADDED", "MODIFIED", "DELETED"]
 
@@ -151,26 +151,31 @@ class Observer:
         *,
         on_seen: Callable[[ObjectName], None] = lambda _: None,
         schedules: Callable[[], Sequence[str]] = tuple,
-        readers: Callable[[], Readers] = lambda: READER_OF,
+        readers: Callable[[], ReadersByKind] = lambda: READER_OF,
     ) -> None:
         journal = Journal() if journal is None else journal
         self._keeps_all = keep == "all"
         self._on_seen, self._readers = on_seen, readers
-        self._objects = KnownObjects(journal, self._on_gone)
+        self._objects = KnownObjects(journal, self._update_groups_after_deletion)
         self._known = self._objects.known
         self._gangs = ObservedGangs(journal, self._objects, schedules)
         self._waits = ObservedWaits(journal, schedules)
-        self._early = journal.open("early", str, ReportedVerdict)
-        """The last verdicts of Kubernetes Events about objects that were not there yet, by `_early_key`."""
-        self._events = journal.open("events", tuple[str, str, str], bytes)
+        self._early = journal.open_dict("early", str, ReportedVerdict)
+        """The last verdicts of Kubernetes Events about objects that were not there yet, by
+        `_deferred_verdict_key`.
+        """
+        self._events = journal.open_dict("events", tuple[str, str, str], bytes)
         """A digest of each Kubernetes Event's verdict, so that a list does not log it again."""
-        self._unread = journal.open("unread", tuple[str, str, str], bytes)
+        self._unread = journal.open_dict("unread", tuple[str, str, str], bytes)
         """A digest of the error of each object that cannot be read."""
         self._only_read = ReadObserver(journal, self._group_and_owner_of)
 
     def observe(self, seen: Observation, at: int) -> Iterator[Payload]:
         """Yield the events for what is new in `seen`. `at` is the time in microseconds."""
-        kind, declared = OWN.get((seen.api_group, seen.kind)), DECLARED.get((seen.api_group, seen.kind))
+        kind, declared = (
+            SCHEDULING_KINDS_BY_NAME.get((seen.api_group, seen.kind)),
+            DECLARED.get((seen.api_group, seen.kind)),
+        )
         reader = None if kind else self._readers().get(f"{seen.kind}.{seen.api_group}")
         if kind is None and declared is None:
             declared = reader.declared if reader else undeclared_job_kind(seen.api_group, seen.kind)
@@ -188,15 +193,15 @@ class Observer:
                 key = yield from self._observe_kube_event(seen, at)
             if declared is not None and seen.change == "DELETED":
                 yield from self._only_read.drop(declared, key)
-                yield from self._gangs.put_job(declared.name, key, None, None)
+                yield from self._gangs.update_gangs_for_job(declared.name, key, None, None)
             elif declared is not None:  # it may be a gang, too
                 key, job = yield from self._only_read.observe(declared, reader, seen.object, seen.version)
-                yield from self._gangs.put_job(declared.name, key, seen.object, job)
+                yield from self._gangs.update_gangs_for_job(declared.name, key, seen.object, job)
         except PARSE_ERRORS as error:
             yield from self.report_unreadable(seen, error)
             if kind is RESOURCE_SLICE:
                 with suppress(*PARSE_ERRORS):  # the refusal above is all that can be logged of it
-                    yield from self._objects.record(kind, *slice_without_devices(seen.object))
+                    yield from self._objects.log_if_new_or_changed(kind, *slice_without_devices(seen.object))
         else:
             name = seen.api_group, seen.kind, key
             self._unread.pop(name)
@@ -204,7 +209,7 @@ class Observer:
 
     def report_unreadable(self, seen: Observation, error: BaseException) -> Iterator[Payload]:
         """Yield NotUnderstood for `seen`, unless the same `error` is logged already."""
-        key, text = best_effort_key(seen.object), " ".join(str(error).split()) or repr(error)
+        key, text = best_effort_object_key(seen.object), " ".join(str(error).split()) or repr(error)
         name, digest = (seen.api_group, seen.kind, key), digest_of(ascii(text).encode())
         self._on_seen(name)
         if self._unread.get(name) != digest:
@@ -216,7 +221,7 @@ class Observer:
         for names in (self._unread, self._events):
             yield from (name[2] for name in names if name[:2] == (api_group, kind))
         yield from self._only_read.known_keys(api_group, kind)
-        if (own := OWN.get((api_group, kind))) is not None:
+        if (own := SCHEDULING_KINDS_BY_NAME.get((api_group, kind))) is not None:
             keys = (key for each, key in self._known if each == kind)
             yield from (key for key in keys if not self._gangs.is_derived_group(own, key))
         elif adapter_for_kind(api_group, kind) is not None:
@@ -227,15 +232,19 @@ class Observer:
     def _observe_deletion(
         self, seen: Observation, kind: Kind | None, at: int
     ) -> Generator[Payload, None, str]:
-        """Read only the name, so that an object which has become unreadable is deleted, too."""
-        key = best_effort_key(seen.object) if seen.pod is None else to_indexable_key(seen.pod.metadata.key)
+        """Yield the events for a deleted object. Only its name is read, since the rest may be unreadable."""
+        key = (
+            best_effort_object_key(seen.object)
+            if seen.pod is None
+            else to_indexable_key(seen.pod.metadata.key)
+        )
         if kind is None:
             if (seen.api_group, seen.kind) in EVENTS:
                 self._events.pop((seen.api_group, seen.kind, key))
                 yield from self._only_read.events.drop(key)
             if (adapter := adapter_for_kind(seen.api_group, seen.kind)) is not None:
                 yield from self._gangs.drop_gang(adapter.system, key)
-                yield from self._update_workload_waits(adapter, key, None, at)
+                yield from self._update_pod_waits_for_workload(adapter, key, None, at)
         elif kind is POD:
             yield from self._forget_pod(key)
         elif kind in GROUP_KINDS:
@@ -248,19 +257,19 @@ class Observer:
 
     def _observe_pod(self, seen: Observation, at: int) -> Generator[Payload, None, str]:
         pod: TrimmedPod = seen.pod or decode_as(seen.object, TrimmedPod)
-        key, uid = validate_name(pod.metadata.key), pod.metadata.uid
-        node = intern(validate_name(pod.spec.node_name)) if pod.spec.node_name else None
-        nominated = None if node else validate_name(pod.status.nominated_node_name or "") or None
-        known = self._known.get((POD.name, key))
-        if known is not None and known.uid != uid:
+        key, uid = validate_indexable_name(pod.metadata.key), pod.metadata.uid
+        node = intern(validate_indexable_name(pod.spec.node_name)) if pod.spec.node_name else None
+        nominated = None if node else validate_indexable_name(pod.status.nominated_node_name or "") or None
+        previous = self._known.get((POD.name, key))
+        if previous is not None and previous.uid != uid:
             yield from self._forget_pod(key)
-            known = None
+            previous = None
         verdicts = list(verdicts_of_pod(pod)) if pod.status.conditions else None
-        body, digest = self._manifest_if_changed(seen.object, pod, known)
-        group = None if known is None else known.group
-        if body is not None or self._gangs.names_missing_gang(pod, group):
-            group = yield from self._gangs.resolve_group(pod, key)
-        logged = () if known is None else known.verdicts
+        body, digest = self._manifest_if_changed(seen.object, pod, previous)
+        group = None if previous is None else previous.group
+        if body is not None or self._gangs.pod_names_missing_gang(pod, group):
+            group = yield from self._gangs.resolve_group_of_pod(pod, key)
+        logged = () if previous is None else previous.verdicts
         if logged and node is not None:
             logged = tuple(each for each in logged if each.condition != POD_SCHEDULED)
         phase = intern(pod.status.phase or "Pending")
@@ -270,44 +279,48 @@ class Observer:
             uid, digest, logged, group, node, pod.spec.priority or 0, phase, started, nominated, owner
         )
         wait = self._waits.put_pod(key, pod, seen.object, at)
-        if wait is not None and known is not None:  # before the manifest that removes its gates
+        if wait is not None and previous is not None:  # before the manifest that removes its gates
             yield self._wait_changed_event(key, wait)
-        if now != known:
-            times = unlogged_pod_times(pod, seen.object, known, has_conditions=seen.pod is None)
-            yield from _pod_change_events(key, known, now, body, wait, times)
+        if now != previous:
+            times = unlogged_pod_times(pod, seen.object, previous, has_conditions=seen.pod is None)
+            yield from _pod_change_events(key, previous, now, body, wait, times)
             self._known[POD.name, key] = now
         yield from self._gangs.put_pod(key, pod, group)
         if verdicts:
-            yield from self._add_verdicts(POD.name, key, verdicts, at)
-        if known is not None and node is None and nominated != known.nominated:
+            yield from self._log_new_verdicts(POD.name, key, verdicts, at)
+        if previous is not None and node is None and nominated != previous.nominated:
             # After the verdict, since the attempt which nominates a Pod has not seen that nomination.
             yield PodNominated(pod=key, uid=uid, group=group, node=nominated)
         if self._early:
-            yield from self._add_early_event(POD.name, key, at)
+            yield from self._log_deferred_event_verdict(POD.name, key, at)
         if node is not None:
-            yield from self._only_read.put_pod(key, pod, seen.object)
+            yield from self._only_read.log_pod_trouble_status(key, pod, seen.object)
         return key
 
     def _forget_pod(self, key: str) -> Iterator[Payload]:
-        """The events for a Pod that is gone, if it was there."""
+        """Forget a deleted Pod, and yield PodDeleted and the changes of its gang."""
         if (known := self._known.pop((POD.name, key))) is not None:
-            yield from self._only_read.drop_pod(key)
+            yield from self._only_read.drop_pod_trouble_status(key)
             yield PodDeleted(key=key, group=known.group, node=known.node, uid=known.uid)
         self._waits.drop_pod(key)
         yield from self._gangs.drop_pod(key)
 
-    def _update_workload_waits(
-        self, adapter: Adapter, key: str, found: tuple[TrimmedMetadata, ForeignGang] | None, at: int
+    def _update_pod_waits_for_workload(
+        self,
+        adapter: GangSystemAdapter,
+        key: str,
+        workload: tuple[TrimmedMetadata, ForeignGang] | None,
+        at: int,
     ) -> Iterator[Payload]:
-        """The events for the Pods whose wait depends on a gang's object. `found` is None if it is gone."""
+        """The events for the Pods whose wait depends on a gang's object. `workload` is None if it is gone."""
         if isinstance(adapter, Kueue):
-            yield from starmap(self._wait_changed_event, self._waits.put_workload(key, found, at))
+            yield from starmap(self._wait_changed_event, self._waits.put_workload(key, workload, at))
 
     def _wait_changed_event(self, key: str, wait: Wait) -> PodUpdated:
         return PodUpdated(key=key, group=self._known[POD.name, key].group, wait=wait)
 
-    def _on_gone(self, kind: Kind, key: str) -> Iterator[Payload]:
-        return self._gangs.on_gone(kind, key)
+    def _update_groups_after_deletion(self, kind: Kind, key: str) -> Iterator[Payload]:
+        return self._gangs.update_groups_after_deletion(kind, key)
 
     def _group_and_owner_of(self, pod: str) -> tuple[str | None, str | None]:
         known = self._known.get((POD.name, pod))
@@ -317,9 +330,9 @@ class Observer:
         self, source: Source, pod: TrimmedPod, known: KnownObject | None
     ) -> tuple[msgspec.Raw | None, bytes]:
         """Return the manifest for the log, None if it is unchanged, and the digest that shows a change."""
-        if known is not None and self._is_still_terminal(pod, known):
+        if known is not None and self._is_unchanged_ended_pod(pod, known):
             return None, known.body
-        if (resized := with_counted_requests(pod, source)) is not None:
+        if (resized := with_requests_during_resize(pod, source)) is not None:
             source, pod = resized, decode_as(resized, TrimmedPod)
         if (extended := with_device_overhead(pod, source)) is not None:
             source, pod = extended, decode_as(extended, TrimmedPod)
@@ -341,7 +354,7 @@ class Observer:
             self._objects.manifests.check(POD.name, pod.metadata.key, body)
         return body, digest
 
-    def _is_still_terminal(self, pod: TrimmedPod, known: KnownObject) -> bool:
+    def _is_unchanged_ended_pod(self, pod: TrimmedPod, known: KnownObject) -> bool:
         """Whether `pod` had ended already, so that changes, as of its finalizers, need no logging."""
         if self._keeps_all or known.phase not in TERMINAL_PHASES:
             return False
@@ -357,7 +370,7 @@ class Observer:
             metadata, body = node.metadata, msgspec.Raw(canonical_json(node))
         else:
             metadata = decode_as(seen.object, TrimmedObject).metadata
-            manifest = decode_whole(seen.object)
+            manifest = decode_without_nulls(seen.object)
             version = manifest.get("apiVersion", version)
             conditions = () if kind not in GROUP_KINDS else conditions_in(manifest)
             body = trimmed_manifest(kind, metadata, manifest)
@@ -372,24 +385,26 @@ class Observer:
         if kind in GROUP_KINDS:
             yield from self._gangs.put_group(kind, key, metadata.uid, body)
         else:
-            yield from self._objects.record(kind, key, metadata.uid, body)
+            yield from self._objects.log_if_new_or_changed(kind, key, metadata.uid, body)
         if kind is WORKLOAD:
             yield from self._gangs.put_workload(key, body)
-        yield from self._add_verdicts(kind.name, key, verdicts_of_group(conditions), at)
+        yield from self._log_new_verdicts(kind.name, key, verdicts_of_group(conditions), at)
         return key
 
-    def _observe_gang(self, seen: Observation, adapter: Adapter, at: int) -> Generator[Payload, None, str]:
+    def _observe_gang(
+        self, seen: Observation, adapter: GangSystemAdapter, at: int
+    ) -> Generator[Payload, None, str]:
         metadata: TrimmedMetadata = decode_as(seen.object, TrimmedObject).metadata
         if not metadata.namespace:
             raise ValueError("metadata.namespace: Required value")
-        gang = adapter.parse_gang(metadata, decode_whole(seen.object))
+        gang = adapter.parse_gang(metadata, decode_without_nulls(seen.object))
         original = canonical_json(user_written_fields(seen.object)).decode() if self._keeps_all else None
         found = ObservedGang(metadata, gang, seen.api_group, original)
         yield from self._gangs.put_gang(adapter.system, found)
-        yield from self._update_workload_waits(adapter, metadata.key, (metadata, gang), at)
+        yield from self._update_pod_waits_for_workload(adapter, metadata.key, (metadata, gang), at)
         root = self._gangs.root_group_of(adapter.system, metadata.key)
-        yield from self._add_verdicts(root.kind.name, root.key, gang.verdicts, at)
-        yield from self._add_early_event(root.kind.name, root.key, at)
+        yield from self._log_new_verdicts(root.kind.name, root.key, gang.verdicts, at)
+        yield from self._log_deferred_event_verdict(root.kind.name, root.key, at)
         return metadata.key
 
     # What schedulers report
@@ -398,26 +413,26 @@ class Observer:
         event: TrimmedEvent = decode_as(seen.object, TrimmedEvent)
         key, verdict = event.metadata.key, verdict_from_event(event)
         # Kubernetes lets a user write an Event about an object of another namespace.
-        if verdict is not None and event.metadata.namespace in (None, event.about.namespace):
+        if verdict is not None and event.metadata.namespace in (None, event.subject_ref.namespace):
             name, digest = (
                 (seen.api_group, seen.kind, key),
-                digest_of(canonical_json((event.about.uid, verdict))),
+                digest_of(canonical_json((event.subject_ref.uid, verdict))),
             )
             if self._events.get(name) != digest:
                 self._events[name] = digest
-                self._events.trim(_MAX_EVENTS)
-                yield from self._route_event_verdict(event.about, verdict, at)
+                self._events.drop_oldest_beyond(_MAX_EVENTS)
+                yield from self._log_or_defer_event_verdict(event.subject_ref, verdict, at)
         elif (
             is_worth_storing(event)
-            or self._only_read.events.ends_warning(event)
-            or self._may_delay_pod_start(event)
+            or self._only_read.events.may_resolve_stored_warning(event)
+            or self._event_may_delay_pod_start(event)
         ):
             yield from self._only_read.events.put(event, at)
         return key
 
-    def _may_delay_pod_start(self, event: TrimmedEvent) -> bool:
+    def _event_may_delay_pod_start(self, event: TrimmedEvent) -> bool:
         """Whether `event` reports a pull or a postStart hook that a Pod may still wait for."""
-        about = event.about
+        about = event.subject_ref
         is_hook = event.reason == STARTED and self._only_read.hooked.get(about.key) is not None
         is_own = event.metadata.namespace in (None, about.namespace)
         if not (is_own and (is_hook or event.reason == PULLING)):
@@ -425,7 +440,9 @@ class Observer:
         pod = self._known.get((about.kind, about.key))
         return pod is not None and pod.phase == "Pending"
 
-    def _route_event_verdict(self, about: Reference, verdict: ReportedVerdict, at: int) -> Iterator[Payload]:
+    def _log_or_defer_event_verdict(
+        self, about: EventObjectRef, verdict: ReportedVerdict, at: int
+    ) -> Iterator[Payload]:
         """Log the verdict of a Kubernetes Event, or store it until its object is observed."""
         kind, key = POD.name, about.key
         adapter = adapter_for_kind(about.api_version.rpartition("/")[0], about.kind)
@@ -436,18 +453,17 @@ class Observer:
             )
         known = self._known.get((kind, key))
         if known is None or known.uid != about.uid:
-            self._early[_early_key(about.key, about.uid)] = verdict
-            self._early.trim(_MAX_EARLY_EVENTS)  # of objects that are gone
+            self._early[_deferred_verdict_key(about.key, about.uid)] = verdict
+            self._early.drop_oldest_beyond(_MAX_EARLY_EVENTS)  # of objects that are gone
         else:
-            yield from self._add_event_verdict(kind, key, verdict, at)
+            yield from self._log_event_verdict(kind, key, verdict, at)
 
-    def _add_early_event(self, kind: str, key: str, at: int) -> Iterator[Payload]:
-        """Log the verdict of a Kubernetes Event that was seen before its object."""
-        verdict = self._early.pop(_early_key(key, self._known[kind, key].uid))
+    def _log_deferred_event_verdict(self, kind: str, key: str, at: int) -> Iterator[Payload]:
+        verdict = self._early.pop(_deferred_verdict_key(key, self._known[kind, key].uid))
         if verdict is not None:
-            yield from self._add_event_verdict(kind, key, verdict, at)
+            yield from self._log_event_verdict(kind, key, verdict, at)
 
-    def _add_event_verdict(self, kind: str, key: str, verdict: ReportedVerdict, at: int) -> Iterator[Payload]:
+    def _log_event_verdict(self, kind: str, key: str, verdict: ReportedVerdict, at: int) -> Iterator[Payload]:
         """Log the verdict of a Kubernetes Event, unless a newer one is known.
 
         Where a condition reports the same, the Event only adds how often. Schedulers write an Event that is
@@ -462,9 +478,9 @@ class Observer:
                 return
             verdict = logged._replace(attempts=verdict.attempts, last=verdict.last)
         if logged is None or logged.status != "True":
-            yield from self._add_verdicts(kind, key, [verdict], at)
+            yield from self._log_new_verdicts(kind, key, [verdict], at)
 
-    def _add_verdicts(
+    def _log_new_verdicts(
         self, kind: str, key: str, verdicts: Sequence[ReportedVerdict], at: int
     ) -> Iterator[Payload]:
         known = self._known.get((kind, key))
@@ -493,31 +509,31 @@ class Observer:
 
 def _pod_change_events(
     key: str,
-    known: KnownObject | None,
+    previous: KnownObject | None,
     now: KnownObject,
     body: msgspec.Raw | None,
     wait: Wait | None,
     times: PodTimes | None,
 ) -> list[Payload]:
-    """The events from `known` to `now`; `body` is the manifest, if that has changed."""
+    """The events from `previous` to `now`; `body` is the manifest, if that has changed."""
     group, node = now.group, now.node
-    if known is None:
+    if previous is None:
         assert body is not None, "a new Pod has a manifest"
         return [PodAdded(key=key, group=group, node=node, object=body, wait=wait, times=times)]
     if body is not None:
         return [PodUpdated(key=key, group=group, node=node, object=body, times=times)]
     changes: list[Payload] = []
-    if known.group != group:
-        changes.append(PodUpdated(key=key, group=group, node=known.node))
-    if node is not None and known.node is None:
+    if previous.group != group:
+        changes.append(PodUpdated(key=key, group=group, node=previous.node))
+    if node is not None and previous.node is None:
         changes.append(PodPlaced(pod=key, uid=now.uid, group=group, node=node))
-    if (known.phase, known.start_time) != (now.phase, now.start_time):
+    if (previous.phase, previous.start_time) != (now.phase, now.start_time):
         status = encode_status(now.phase, now.start_time)
         changes.append(PodUpdated(key=key, group=group, node=node, status=status, times=times))
     return changes
 
 
-def _early_key(key: str, uid: str) -> str:
+def _deferred_verdict_key(key: str, uid: str) -> str:
     """Return `namespace/uid`, since an Event can name the uid of an object in another namespace."""
     return to_indexable_key(f"{key.partition('/')[0]}/{uid}")
 

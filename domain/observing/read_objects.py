@@ -10,21 +10,21 @@ from ganger.domain.observing.event_slots import EventSlots
 from ganger.domain.observing.journal import Journal
 from ganger.domain.observing.read_object_check import check_read_object
 from ganger.domain.workloads.jobs.reader import JobReader
-from ganger.domain.workloads.jobs.summaries import ReadJob, read_job
+from ganger.domain.workloads.jobs.summaries import ParsedJob, parse_and_summarize_job
 from ganger.domain.workloads.needed_kinds import EVENTS
 from ganger.domain.workloads.read_kinds.field_selection import encode_within_limit, pick_declared_fields
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS, extract_trouble_status
 from ganger.domain.workloads.reporters.kubelet import HOOK
 from ganger.domain.workloads.trimming.declaration import ReadKind
 from ganger.domain.workloads.trimming.observed_manifests import digest_of, to_indexable_key
-from ganger.domain.workloads.trimming.trimmed_objects import Reference, Source, TrimmedPod
+from ganger.domain.workloads.trimming.trimmed_objects import EventObjectRef, Source, TrimmedPod
 
 MAX_OWNER_DEPTH: Final = 8
 """The limit for an owner chain, which can be a cycle."""
 
 
 class _LoggedObject(NamedTuple):
-    """The names and types are in users' stores."""
+    """The uid and digest of an object as last logged. The names and types are in users' stores."""
 
     uid: str
     digest: bytes
@@ -35,16 +35,15 @@ class ReadObserver:
 
     def __init__(self, journal: Journal, parents_of: Callable[[str], tuple[str | None, str | None]]) -> None:
         self._parents_of = parents_of
-        self._told = journal.open("read", tuple[str, str], _LoggedObject)
+        self._told = journal.open_dict("read", tuple[str, str], _LoggedObject)
         """By the name of a declaration, and key."""
-        self._owners = journal.open("owners", str, str)
+        self._owners = journal.open_dict("owners", str, str)
         """`Job/train`, by the subject of an object that it owns."""
-        self.hooked = journal.open("hooked", str, str)
+        self.hooked = journal.open_dict("hooked", str, str)
         """The uids of the Pods that wait for a container with a postStart hook, by key."""
-        self.events = EventSlots(journal, self._subjects_of)
+        self.events = EventSlots(journal, self._history_subjects_of)
 
     def known_keys(self, api_group: str, kind: str) -> Iterator[str]:
-        """The keys of the objects of a kind that are remembered."""
         if (api_group, kind) in EVENTS:
             yield from self.events
         else:
@@ -53,14 +52,14 @@ class ReadObserver:
 
     def observe(
         self, declared: ReadKind, reader: JobReader | None, source: Source, version: str
-    ) -> Generator[ObjectObserved | ObjectGone, None, tuple[str, ReadJob | None]]:
+    ) -> Generator[ObjectObserved | ObjectGone, None, tuple[str, ParsedJob | None]]:
         """Yield an object's events; return its key and its `reader`'s result.
 
         Raises as `pick_declared_fields`.
         """
         key, uid, owner, body = pick_declared_fields(declared, source, version)
-        job = None if reader is None else read_job(reader, body)
-        if not self._is_logged(declared, key, uid, body := job.body if job else body):
+        job = None if reader is None else parse_and_summarize_job(reader, body)
+        if not self._is_logged_unchanged(declared, key, uid, body := job.body if job else body):
             yield from self._log_object(declared, key, uid, body, self._owner_chain_subjects(key, owner))
             if owner is None:
                 self._owners.pop(f"{declared.kind.name}/{key}")
@@ -68,32 +67,35 @@ class ReadObserver:
                 self._owners[f"{declared.kind.name}/{key}"] = owner
         return key, job
 
-    def put_pod(self, key: str, pod: TrimmedPod, source: Source) -> Iterator[ObjectObserved | ObjectGone]:
-        """The events for the trouble of a Pod."""
+    def log_pod_trouble_status(
+        self, key: str, pod: TrimmedPod, source: Source
+    ) -> Iterator[ObjectObserved | ObjectGone]:
+        """Yield the events that log or clear the status of a Pod that has trouble on its node."""
         status, metadata = extract_trouble_status(pod, source), pod.metadata
         if status is None:
-            yield from self.drop_pod(key)
+            yield from self.drop_pod_trouble_status(key)
             return
         named = {"name": metadata.name, "namespace": metadata.namespace, "uid": metadata.uid}
         body = encode_within_limit({"metadata": named, "status": status})
-        if not self._is_logged(POD_STATUS, key, metadata.uid, body):
+        if not self._is_logged_unchanged(POD_STATUS, key, metadata.uid, body):
             check_read_object(POD_STATUS.name, key, body)
-            yield from self._log_object(POD_STATUS, key, metadata.uid, body, self._subjects_of_pod(key))
+            yield from self._log_object(
+                POD_STATUS, key, metadata.uid, body, self._pod_group_and_owner_subjects(key)
+            )
             if HOOK.encode() in body:
                 self.hooked[key] = metadata.uid
 
     def drop(self, declared: ReadKind, key: str) -> Iterator[ObjectGone]:
-        """Yield ObjectGone for an object, if it is logged."""
         if (told := self._told.pop((declared.name, key))) is not None:
             self._owners.pop(f"{declared.kind.name}/{key}")
             if declared is POD_STATUS:
                 self.hooked.pop(key)
             yield ObjectGone(key=key, kind=declared.name, uid=told.uid)
 
-    def drop_pod(self, key: str) -> Iterator[ObjectGone]:
+    def drop_pod_trouble_status(self, key: str) -> Iterator[ObjectGone]:
         return self.drop(POD_STATUS, key)
 
-    def _is_logged(self, declared: ReadKind, key: str, uid: str, body: bytes) -> bool:
+    def _is_logged_unchanged(self, declared: ReadKind, key: str, uid: str, body: bytes) -> bool:
         return self._told.get((declared.name, key)) == (uid, digest_of(body))
 
     def _log_object(
@@ -104,12 +106,12 @@ class ReadObserver:
         self._told[declared.name, key] = _LoggedObject(uid, digest_of(body))
         yield ObjectObserved(about=about, key=key, kind=declared.name, object=msgspec.Raw(body), uid=uid)
 
-    def _subjects_of(self, about: Reference) -> tuple[str, ...]:
+    def _history_subjects_of(self, about: EventObjectRef) -> tuple[str, ...]:
         if about.kind == "Pod":
-            return self._subjects_of_pod(about.key)
+            return self._pod_group_and_owner_subjects(about.key)
         return self._owner_chain_subjects(about.key, f"{about.kind}/{about.name}")
 
-    def _subjects_of_pod(self, key: str) -> tuple[str, ...]:
+    def _pod_group_and_owner_subjects(self, key: str) -> tuple[str, ...]:
         group, owner = self._parents_of(key)
         return (
             f"Pod/{key}",

@@ -1,4 +1,4 @@
-"""Redacts the objects that are only read. The `Value` of a field determines how it is redacted.
+"""Redacts the objects that are only read. The `FieldContent` of a field determines how it is redacted.
 
 Checks take causes from messages. So a message retains the words that Kubernetes writes, and each other word
 gets the pseudonym that it has as a name.
@@ -19,8 +19,8 @@ from ganger.domain.state.stored_manifests import KAI_PREFERRED, KAI_TOPOLOGY_NAM
 from ganger.domain.state.wanted_pods import SUMMARY
 from ganger.domain.workloads.gang_systems.registry import ADAPTERS
 from ganger.domain.workloads.jobs.registry import READERS
-from ganger.domain.workloads.needed_kinds import DECLARED, GROUPS, OWN
-from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, slot_key
+from ganger.domain.workloads.needed_kinds import DECLARED, GROUPS, SCHEDULING_KINDS_BY_NAME
+from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, stored_event_key
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.domain.workloads.read_kinds.pod_templates import FOR_CREATION, SECURITY_CONTEXT
 from ganger.domain.workloads.trimming.declaration import (
@@ -29,12 +29,12 @@ from ganger.domain.workloads.trimming.declaration import (
     REPLACED_SLICE,
     SLICE_LAYERS,
     TOPOLOGY_ANNOTATIONS,
+    FieldContent,
     Fields,
-    Value,
 )
 
 _BY_NAME: Final = {each.name: each for each in (*DECLARED.values(), KUBE_EVENT, POD_STATUS)}
-_KNOWN_KINDS: Final = (*OWN.values(), *(each.kind for each in DECLARED.values()), EVENT)
+_KNOWN_KINDS: Final = (*SCHEDULING_KINDS_BY_NAME.values(), *(each.kind for each in DECLARED.values()), EVENT)
 _KINDS: Final = frozenset(
     {
         *(name for kind in _KNOWN_KINDS for name in (kind.name, kind.qualified_name, kind.resource)),
@@ -60,7 +60,7 @@ _PUBLIC_KEYS: Final = _KEYS_WITH_PUBLIC_VALUES | {
     "kueue.x-k8s.io/multikueue",
     "kueue.x-k8s.io/priority-class",
     "kueue.x-k8s.io/queue-name",
-    *(key for reader in READERS for key in reader.public_keys),
+    *(key for reader in READERS for key in reader.unredacted_keys),
 }
 """Keys of labels and names of controllers that are the same in every cluster."""
 
@@ -87,12 +87,13 @@ class ReadRedactor(Redactor):
         if isinstance(payload, ObjectGone):
             return {"key": key}
         manifest = msgspec.json.decode(payload.object)
-        redacted = self._redact_declared(
-            manifest, {**declared.kept, SUMMARY: Value.PLAIN, "apiVersion": {}, "kind": {}, "metadata": {}}
+        redacted = self._redact_by_field_rule(
+            manifest,
+            {**declared.kept, SUMMARY: FieldContent.PLAIN, "apiVersion": {}, "kind": {}, "metadata": {}},
         )
         redacted["metadata"] = {**self._redact_fields(manifest["metadata"]), "name": key.split("/", 1)[-1]}
         if "kind" in manifest:
-            version = self._public_api_version(manifest.get("apiVersion")) or declared.kind.api_version
+            version = self._api_version_if_well_known(manifest.get("apiVersion")) or declared.kind.api_version
             redacted |= {"apiVersion": version, "kind": declared.kind.name}
         if declared is KUBE_EVENT:
             redacted["by"] = self._redact_message(manifest["by"])
@@ -112,7 +113,7 @@ class ReadRedactor(Redactor):
             return f"{self.name(namespace)}/{name}"
         uid, _, slot = name.rpartition(".")
         if kind == KUBE_EVENT.name and slot.isdecimal() and len(slot) == 1:
-            return slot_key(self.name(namespace), self.name(uid.replace("_", "/")), int(slot))
+            return stored_event_key(self.name(namespace), self.name(uid.replace("_", "/")), int(slot))
         return super()._redact_object_key(kind, key)
 
     def _redact_label_value(self, key: str, value: Any) -> Any:
@@ -128,7 +129,7 @@ class ReadRedactor(Redactor):
         if field == "ownerReferences":
             for owner, hidden in zip(value, redacted, strict=True):
                 hidden["kind"] = self._redact_kind(owner["kind"])
-                if version := self._public_api_version(owner.get("apiVersion")):
+                if version := self._api_version_if_well_known(owner.get("apiVersion")):
                     hidden["apiVersion"] = version
         return redacted
 
@@ -136,32 +137,32 @@ class ReadRedactor(Redactor):
         """Replace an unknown kind with a pseudonym: a custom resource can be named for a company."""
         return kind if kind in _KINDS else self.name(kind)
 
-    def _public_api_version(self, written: object) -> str | None:
+    def _api_version_if_well_known(self, written: object) -> str | None:
         group, _, version = str(written).rpartition("/")
         return str(written) if group in GROUPS and _VERSION.fullmatch(version) else None
 
-    def _redact_declared(self, value: Any, rule: Fields | Value, field: str = "") -> Any:
+    def _redact_by_field_rule(self, value: Any, rule: Fields | FieldContent, field: str = "") -> Any:
         """Redact `value`, which is in `field`, by its declaration. Undeclared fields are left out."""
         if isinstance(value, list):
-            return [self._redact_declared(each, rule, field) for each in value]
+            return [self._redact_by_field_rule(each, rule, field) for each in value]
         if isinstance(value, str):
-            return self._redact_declared_text(value, rule, field)
-        if not isinstance(value, dict) or rule is Value.PLAIN:
+            return self._redact_text_by_field_rule(value, rule, field)
+        if not isinstance(value, dict) or rule is FieldContent.PLAIN:
             return value
-        if isinstance(rule, Value):
-            return self._redact_declared_dict(value, rule)
-        found = {}
+        if isinstance(rule, FieldContent):
+            return self._redact_dict_by_field_rule(value, rule)
+        redacted = {}
         for name, each in value.items():
             if (inner := rule.get(name, rule.get("*"))) is not None:
-                found[name if name in rule else self._redact_message(name)] = self._redact_declared(
+                redacted[name if name in rule else self._redact_message(name)] = self._redact_by_field_rule(
                     each, inner, name
                 )
-        return found
+        return redacted
 
-    def _redact_declared_text(self, text: str, rule: Fields | Value, field: str) -> str:
-        if rule is Value.TEXT or (field in ("reason", "type") and not _REASON.fullmatch(text)):
+    def _redact_text_by_field_rule(self, text: str, rule: Fields | FieldContent, field: str) -> str:
+        if rule is FieldContent.TEXT or (field in ("reason", "type") and not _REASON.fullmatch(text)):
             return self._redact_message(text)
-        if rule is Value.PLAIN or (field.startswith("serviceAccount") and text == _DEFAULT_ACCOUNT):
+        if rule is FieldContent.PLAIN or (field.startswith("serviceAccount") and text == _DEFAULT_ACCOUNT):
             return text
         if field == "image":
             return self._redact_image(text)
@@ -173,26 +174,31 @@ class ReadRedactor(Redactor):
             else self.name(text)
         )
 
-    def _redact_declared_dict(self, value: dict[str, Any], rule: Value) -> Any:
+    def _redact_dict_by_field_rule(self, value: dict[str, Any], rule: FieldContent) -> Any:
         try:
             match rule:
-                case Value.AMOUNTS:
+                case FieldContent.AMOUNTS:
                     return {self._redact_resource_name(name): amount for name, amount in value.items()}
-                case Value.NAMES_BY_RESOURCE:
+                case FieldContent.NAMES_BY_RESOURCE:
                     return {
-                        resource: self._redact_declared(name, Value.NAME) for resource, name in value.items()
+                        resource: self._redact_by_field_rule(name, FieldContent.NAME)
+                        for resource, name in value.items()
                     }
-                case Value.NUMBERS_BY_NAME:
-                    return {self._redact_declared(name, Value.NAME): number for name, number in value.items()}
-                case Value.LABELS:
+                case FieldContent.NUMBERS_BY_NAME:
+                    return {
+                        self._redact_by_field_rule(name, FieldContent.NAME): number
+                        for name, number in value.items()
+                    }
+                case FieldContent.LABELS:
                     return self._redact_mapping("labels", value)
-                case Value.SELECTOR:
+                case FieldContent.SELECTOR:
                     return self._redact_fields(value)
-                case Value.POD_TEMPLATE | Value.POD_PATCH:
+                case FieldContent.POD_TEMPLATE | FieldContent.POD_PATCH:
                     return self._redact_pod_template(value)
                 case _:
                     return {
-                        self.name(name): self._redact_declared(each, rule) for name, each in value.items()
+                        self.name(name): self._redact_by_field_rule(each, rule)
+                        for name, each in value.items()
                     }
         except (AttributeError, LookupError, TypeError):
             return ""  # a part has the wrong type, and so has the whole now
@@ -201,10 +207,10 @@ class ReadRedactor(Redactor):
         """Redact `template` as a Pod, but preserve the fields that decide whether it can be created."""
         redacted, spec = self._redact_fields(template), template.get("spec", {})
         hidden = redacted.get("spec", {})
-        hidden |= self._redact_declared(spec, FOR_CREATION)
+        hidden |= self._redact_by_field_rule(spec, FOR_CREATION)
         for field in ("containers", "initContainers"):
             for container, each in zip(spec.get(field, ()), hidden.get(field, ()), strict=True):
-                each |= self._redact_declared(container, {"securityContext": SECURITY_CONTEXT})
+                each |= self._redact_by_field_rule(container, {"securityContext": SECURITY_CONTEXT})
         if "volumes" in spec:  # of most, only the type remains, which a Pod would leave out
             hidden["volumes"] = list(map(self._redact_fields, spec["volumes"]))
         return redacted
@@ -214,9 +220,9 @@ class ReadRedactor(Redactor):
         return f"{self.name(storage_class)}{found}{rest}" if found else name
 
     def _redact_message(self, text: str) -> str:
-        return _TOKEN.sub(self._redact_token, text)
+        return _TOKEN.sub(self._redact_message_word, text)
 
-    def _redact_token(self, match: re.Match[str]) -> str:
+    def _redact_message_word(self, match: re.Match[str]) -> str:
         word, quoted = match[0], match[1]
         if quoted is not None:
             return word if _POD_SECURITY_LEVEL.fullmatch(quoted) else f'"{self._redact_image(quoted)}"'

@@ -22,7 +22,7 @@ from ganger.domain.workloads.trimming.trimmed_objects import (
     TrimmedCondition,
     TrimmedPod,
     TrimmedResources,
-    decode_whole,
+    decode_without_nulls,
 )
 
 _INFEASIBLE: Final = ("PodResizePending", "Infeasible")
@@ -61,22 +61,21 @@ class SizedPod(Trimmed):
     status: _SizedStatus = msgspec.field(default_factory=_SizedStatus)
 
 
-def with_counted_requests(pod: TrimmedPod, source: Source) -> dict[str, Any] | None:
-    """`source`, which is `pod`, with the requests that kube-scheduler counts; None if it has them already."""
+def with_requests_during_resize(pod: TrimmedPod, source: Source) -> dict[str, Any] | None:
+    """Return the Pod's manifest with the requests that kube-scheduler counts; None if they are equal."""
     # Each change of the spec is a new generation, and so is the deletion.
     unchanged = 1 if pod.metadata.deletion_timestamp is None else 2
     if not pod.spec.node_name or (pod.metadata.generation or 0) <= unchanged:
         return None
-    counted = _counted_overrides(decode_as(source, SizedPod))
+    counted = _requests_changed_by_resize(decode_as(source, SizedPod))
     if not counted:
         return None
-    manifest = decode_whole(source)
+    manifest = decode_without_nulls(source)
     manifest["spec"].setdefault("resources", {}).setdefault("requests", {}).update(counted)
     return manifest
 
 
-def _counted_overrides(pod: SizedPod) -> dict[str, str]:
-    """Return the counted requests that differ from those of the spec."""
+def _requests_changed_by_resize(pod: SizedPod) -> dict[str, str]:
     desired = _spec_with_status_requests(pod, lambda _: None)
     allocated = _spec_with_status_requests(pod, lambda status: status.allocated_resources)
     actual = _spec_with_status_requests(pod, lambda status: status.requests or status.allocated_resources)

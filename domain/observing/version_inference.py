@@ -57,7 +57,6 @@ class VersionInference:
         self._groups = (0, NEWEST)
 
     def infer_version(self, observations: Iterable[Observation]) -> ClusterVersion:
-        """The version that `observations` and all earlier ones show."""
         if self._said:
             return ClusterVersion(self._said, "server")
         for seen in observations:

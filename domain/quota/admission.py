@@ -22,17 +22,22 @@ from ganger.domain.quota.answers import (
     QueueStop,
     ResourceGrade,
 )
-from ganger.domain.quota.bids import QuotaBid, compute_bid
-from ganger.domain.quota.cycles import HeadTurn, QuotaCycles, run_all_turns, waiting_by_root
+from ganger.domain.quota.bids import QuotaBid, compute_flavors_and_victims
+from ganger.domain.quota.cycles import (
+    HeadTurn,
+    QuotaCycles,
+    run_cycles_and_yield_turns,
+    waiting_workloads_by_root,
+)
 from ganger.domain.quota.draft import FitsTopology, QuotaDraft, QuotaUser
 from ganger.domain.quota.objects import ClusterQueue, FlavorResource, KueueWorkload, QuotaNode, QuotaObjects
 from ganger.domain.quota.preemption import QuotaNeed, borrowing_queues, may_preempt_while_borrowing
-from ganger.domain.quota.stops import cluster_queue_of, due_eviction_reason
+from ganger.domain.quota.stop_reasons import cluster_queue_of, due_eviction_reason
 from ganger.domain.quota.tree import QuotaTree
 
 
 class WorkloadTurn(NamedTuple):
-    """A `turn` of one Workload, before which so many `grants` were made."""
+    """One Workload's `turn` in a simulated Kueue cycle, and the number of `grants` of quota before it."""
 
     turn: HeadTurn
     grants: int
@@ -45,12 +50,12 @@ class SimulatedCycles:
         self.cycles = cycles = QuotaCycles(draft, waiting)
         heads = ((name, cycles.head(queue)) for name, queue in draft.objects.cluster_queues.items())
         self.first_heads = {name: head.key for name, head in heads if head}
-        self._unplayed = run_all_turns(cycles)
+        self._unplayed = run_cycles_and_yield_turns(cycles)
         self._turns: dict[str, list[WorkloadTurn]] = {}
         self._grants: list[QuotaBid] = []
         self._takers: dict[tuple[int, frozenset[FlavorResource]], tuple[str, ...]] = {}
 
-    def turns_of(self, key: str) -> Iterator[WorkloadTurn]:
+    def turns_of_workload(self, key: str) -> Iterator[WorkloadTurn]:
         """Yield the turns of the Workload `key`. Once they end, `cycles` are at rest."""
         own = self._turns.setdefault(key, [])
         for index in count():
@@ -59,7 +64,7 @@ class SimulatedCycles:
                     return
             yield own[index]
 
-    def workloads_granted(self, grants: int, pairs: Iterable[FlavorResource]) -> tuple[str, ...]:
+    def workloads_granted_resources(self, grants: int, pairs: Iterable[FlavorResource]) -> tuple[str, ...]:
         """The keys of the Workloads that got one of `pairs` in the first `grants`."""
         wanted = frozenset(pairs)
         if (grants, wanted) not in self._takers:
@@ -78,7 +83,7 @@ class SimulatedCycles:
 
 
 class IsolatedBids:
-    """Cached bids of Workloads, each as if it were alone in a cycle. `draft` must not change."""
+    """Caches what each Workload would get if it were alone in a Kueue cycle. `draft` must not change."""
 
     def __init__(self, draft: QuotaDraft) -> None:
         self.draft = draft
@@ -87,45 +92,45 @@ class IsolatedBids:
 
     def bid_for(self, workload: KueueWorkload, queue: ClusterQueue) -> QuotaBid:
         """Return the bid of `workload`. With a topology it is not cached: its own Pods may use room."""
-        alike = self._rank_key(workload, queue), msgspec.msgpack.encode(workload.pod_sets)
+        alike = self._preemption_rank_key(workload, queue), msgspec.msgpack.encode(workload.pod_sets)
         if known := self._bids.get(alike):
             return known._replace(need=known.need._replace(workload=workload))
-        bid = compute_bid(self.draft, workload, queue)
-        if not self._has_topology(queue):
+        bid = compute_flavors_and_victims(self.draft, workload, queue)
+        if not self._has_topology_flavor(queue):
             self._bids[alike] = bid
         return bid
 
     def explain_refusal(self, bid: QuotaBid) -> Admission:
         """Return the answer for a failed bid, with the rules that protect the users of the quota."""
 
-        def explain_resource(one: ResourceGrade) -> ResourceGrade:
+        def add_protected_to_resource(one: ResourceGrade) -> ResourceGrade:
             if one.grade > FitGrade.NO_VICTIMS or one.request > one.most:
                 return one
             need = QuotaNeed(bid.need.workload, bid.need.queue, {one.pair: one.request}, (one.pair,))
-            return structs.replace(one, protected=self._cached_protections(need))
+            return structs.replace(one, protected=self._cached_protected_workloads(need))
 
-        def explain_flavor(one: FlavorGrade) -> FlavorGrade:
-            return structs.replace(one, resources=tuple(map(explain_resource, one.resources)))
+        def add_protected_to_flavor(one: FlavorGrade) -> FlavorGrade:
+            return structs.replace(one, resources=tuple(map(add_protected_to_resource, one.resources)))
 
         return structs.replace(
-            bid.waiting_admission(),
-            grades=tuple(map(explain_flavor, bid.choice.grades)),
-            protected=self._cached_protections(bid.need) if bid.grade is FitGrade.NO_VICTIMS else (),
+            bid.to_waiting_admission(),
+            grades=tuple(map(add_protected_to_flavor, bid.choice.grades)),
+            protected=self._cached_protected_workloads(bid.need) if bid.grade is FitGrade.NO_VICTIMS else (),
         )
 
-    def _cached_protections(self, need: QuotaNeed) -> tuple[ProtectedWorkloads, ...]:
+    def _cached_protected_workloads(self, need: QuotaNeed) -> tuple[ProtectedWorkloads, ...]:
         tree = self.draft.tree
         rights = need.is_within_quota(tree), tuple(borrowing_queues(tree, need))
-        alike = self._rank_key(need.workload, need.queue), need.short, rights
+        alike = self._preemption_rank_key(need.workload, need.queue), need.short, rights
         if alike not in self._protected:
             self._protected[alike] = find_protected_workloads(self.draft, need)
         return self._protected[alike]
 
-    def _rank_key(self, workload: KueueWorkload, queue: ClusterQueue) -> Hashable:
+    def _preemption_rank_key(self, workload: KueueWorkload, queue: ClusterQueue) -> Hashable:
         """Return all that decides whom `workload` outranks: queue, priority, and how many are older."""
         policies = queue.within_cluster_queue, queue.reclaim_within_cohort, queue.borrow_within_cohort
         older = (
-            bisect_right(self._admitted_queue_times, workload.queued_us)
+            bisect_right(self._admitted_queue_times, workload.queue_order_time_us)
             if "LowerOrNewerEqualPriority" in policies
             else 0
         )
@@ -133,9 +138,11 @@ class IsolatedBids:
 
     @cached_property
     def _admitted_queue_times(self) -> list[int]:
-        return sorted(each.queued_us for each in self.draft.objects.workloads.values() if each.reservation)
+        return sorted(
+            each.queue_order_time_us for each in self.draft.objects.workloads.values() if each.reservation
+        )
 
-    def _has_topology(self, queue: ClusterQueue) -> bool:
+    def _has_topology_flavor(self, queue: ClusterQueue) -> bool:
         flavors = self.draft.objects.flavors
         return any(flavors[name].topology for group in queue.groups for name in group.flavors)
 
@@ -151,14 +158,14 @@ def find_protected_workloads(draft: QuotaDraft, need: QuotaNeed) -> tuple[Protec
     within_quota = need.is_within_quota(tree)
 
     def protection_rule(holder: QuotaUser) -> ProtectionRule:
-        policy = need.policy_for(holder.queue)
+        policy = need.preemption_policy_toward(holder.queue)
         if holder.queue != own and holder.queue not in by_right:
             return "withinQuota"
         if policy == "Never":
             return "withinClusterQueue" if holder.queue == own else "reclaimWithinCohort"
-        if draft.is_stopped(holder.queue):
+        if draft.is_queue_inactive(holder.queue):
             return "stopped"
-        if not need.outranks(holder, policy):
+        if not need.may_preempt(holder, policy):
             return "priority"
         if holder.queue == own:
             return "notEnough"
@@ -172,7 +179,7 @@ def find_protected_workloads(draft: QuotaDraft, need: QuotaNeed) -> tuple[Protec
 
     keys_by_rule: dict[tuple[ProtectionRule, str], list[str]] = {}
     for queue in sorted(tree.queues_under(tree.path_to_root(own)[-1]), key=lambda one: (one != own, one)):
-        for holder in draft.quota_users(queue, need.short):
+        for holder in draft.workloads_using_quota(queue, need.short):
             keys_by_rule.setdefault((protection_rule(holder), queue.name), []).append(holder.key)
     return tuple(
         ProtectedWorkloads(why, name, tuple(sorted(keys))) for (why, name), keys in keys_by_rule.items()
@@ -196,8 +203,7 @@ def predict_admission(
 
 
 class AdmissionPredictor:
-    """`predict_admission` for many Workloads of one tree. Those that are passed as stored share one run of
-    cycles.
+    """Predicts Kueue's decisions on many Workloads of one tree; unchanged ones share one simulation.
 
     `released` is a Workload that has given its quota back.
     """
@@ -221,50 +227,57 @@ class AdmissionPredictor:
             )
         stored, workload = objects.workloads.get(workload.key), structs.replace(workload, reservation=None)
         if stored and stored.reservation:
-            return AdmissionPredictor(self._tree, self._fits_topology, stored)._predict_waiting(workload)
-        return self._predict_waiting(workload)
+            return AdmissionPredictor(self._tree, self._fits_topology, stored)._predict_for_waiting_workload(
+                workload
+            )
+        return self._predict_for_waiting_workload(workload)
 
-    def _predict_waiting(self, workload: KueueWorkload) -> Admission:
+    def _predict_for_waiting_workload(self, workload: KueueWorkload) -> Admission:
         queue, stops = (
             cluster_queue_of(self._tree.objects, workload),
             self._isolated_bids.draft.stop_reasons(workload),
         )
         if stops or queue is None:
-            return _stopped_admission(queue.name if queue else None, stops)
+            return _admission_from_stop_reasons(queue.name if queue else None, stops)
         alone = self._isolated_bids.bid_for(workload, queue)
         if not alone.succeeds and queue.queueing_strategy != "StrictFIFO":
             return self._isolated_bids.explain_refusal(alone)
-        played = self._cycles_for(workload, queue)
+        played = self._shared_or_new_simulation(workload, queue)
         head = played.first_heads.get(queue.name)
         if not alone.succeeds:
             return structs.replace(
                 self._isolated_bids.explain_refusal(alone), ahead=None if head == workload.key else head
             )
         if head == workload.key and (later := _skippable_queues(self._tree, alone)):
-            played = self._new_cycles(workload, queue)
+            played = self._new_simulation(workload, queue)
             played.cycles.skip_queues(later)
-        return _predict_with_rivals(played, alone)
+        return _predict_among_other_workloads(played, alone)
 
-    def _cycles_for(self, workload: KueueWorkload, queue: ClusterQueue) -> SimulatedCycles:
+    def _shared_or_new_simulation(self, workload: KueueWorkload, queue: ClusterQueue) -> SimulatedCycles:
         if workload != self._tree.objects.workloads.get(workload.key):
-            return self._new_cycles(workload, queue)
+            return self._new_simulation(workload, queue)
         if (root := self._tree.path_to_root(queue.node)[-1]) not in self._played:
-            self._played[root] = self._new_cycles(workload, queue)
+            self._played[root] = self._new_simulation(workload, queue)
         return self._played[root]
 
-    def _new_cycles(self, workload: KueueWorkload, queue: ClusterQueue) -> SimulatedCycles:
-        key, others = workload.key, self._waiting_by_root.get(self._tree.path_to_root(queue.node)[-1], [])
-        return SimulatedCycles(self._new_draft(), [workload, *(one for one in others if one.key != key)])
+    def _new_simulation(self, workload: KueueWorkload, queue: ClusterQueue) -> SimulatedCycles:
+        key, others = (
+            workload.key,
+            self._waiting_workloads_by_root.get(self._tree.path_to_root(queue.node)[-1], []),
+        )
+        return SimulatedCycles(
+            self._new_quota_draft(), [workload, *(one for one in others if one.key != key)]
+        )
 
     @cached_property
-    def _waiting_by_root(self) -> dict[QuotaNode | None, list[KueueWorkload]]:
-        return waiting_by_root(self._isolated_bids.draft)
+    def _waiting_workloads_by_root(self) -> dict[QuotaNode | None, list[KueueWorkload]]:
+        return waiting_workloads_by_root(self._isolated_bids.draft)
 
     @cached_property
     def _isolated_bids(self) -> IsolatedBids:
-        return IsolatedBids(self._new_draft())
+        return IsolatedBids(self._new_quota_draft())
 
-    def _new_draft(self) -> QuotaDraft:
+    def _new_quota_draft(self) -> QuotaDraft:
         draft = QuotaDraft(self._tree, self._fits_topology)
         if self._released:
             draft.release(self._released)
@@ -275,34 +288,38 @@ def _skippable_queues(tree: QuotaTree, bid: QuotaBid) -> set[str]:
     """The queues whose turns need not be played: they borrow, and so come after a head that does not."""
     need = bid.need._replace(short=tuple(bid.need.request))
     own_cohorts = tree.path_to_root(need.queue.node)[1:-1] if tree.objects.fair_sharing else ()
-    if bid.choice.level or any(tree.borrowing_with(cohort, need.request) for cohort in own_cohorts):
+    if bid.choice.level or any(
+        tree.borrowed_with_extra_usage(cohort, need.request) for cohort in own_cohorts
+    ):
         return set()
     return {debtor.branch[0].name for debtor in borrowing_queues(tree, need)}
 
 
-def _stopped_admission(queue: str | None, stops: tuple[QueueStop, ...]) -> Admission:
-    """Return "waits" if one of `stops` is certain, else "unknown"."""
+def _admission_from_stop_reasons(queue: str | None, stops: tuple[QueueStop, ...]) -> Admission:
+    """Build the Admission of a stopped Workload: "waits" if one of `stops` is certain, else "unknown"."""
     unknown = all(stop.cannot_tell for stop in stops)
     return Admission(outcome="unknown" if unknown else "waits", cluster_queue=queue, stops=stops)
 
 
-def _predict_with_rivals(played: SimulatedCycles, alone: QuotaBid) -> Admission:
+def _predict_among_other_workloads(played: SimulatedCycles, alone: QuotaBid) -> Admission:
     """Run cycles until a Workload that would succeed alone is granted quota, or no longer can be."""
     need, key, cycles = alone.need, alone.need.workload.key, played.cycles
     rivals: tuple[str, ...] = ()
-    for turn, grants in played.turns_of(key):
+    for turn, grants in played.turns_of_workload(key):
         bid = turn.bid
         if turn.granted:
             # A victim that only the model has admitted is preempted from nothing.
             real = [
                 (one, why) for one, why in bid.victims if cycles.draft.objects.workloads[one.key].reservation
             ]
-            return bid._replace(victims=real).granted_admission()
+            return bid._replace(victims=real).to_granted_admission()
         if not bid.succeeds:
-            return alone.waiting_admission(blocked_by=played.workloads_granted(grants, need.request))
+            return alone.to_waiting_admission(
+                blocked_by=played.workloads_granted_resources(grants, need.request)
+            )
         rivals = turn.rivals
     if key in cycles.unknown:
-        return _stopped_admission(need.queue.name, cycles.unknown[key])
+        return _admission_from_stop_reasons(need.queue.name, cycles.unknown[key])
     if (head := cycles.head(need.queue)) and head.key != key:
-        return structs.replace(alone.waiting_admission(), ahead=head.key)
-    return alone.waiting_admission(blocked_by=rivals)
+        return structs.replace(alone.to_waiting_admission(), ahead=head.key)
+    return alone.to_waiting_admission(blocked_by=rivals)

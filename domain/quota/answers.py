@@ -125,8 +125,7 @@ class FlavorGrade(msgspec.Struct, frozen=True, kw_only=True):
     resources: tuple[ResourceGrade, ...] = ()
 
     @property
-    def can_serve(self) -> bool:
-        """Whether the flavor has enough quota if no other Workload uses any."""
+    def fits_if_quota_is_unused(self) -> bool:
         return self.out is None and all(each.request <= each.most for each in self.resources)
 
 
@@ -181,7 +180,7 @@ class Settlement(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class TopologyQuestion(msgspec.Struct, frozen=True, kw_only=True):
-    """Do these Pods fit on the nodes of their flavors, each pod set within its required topology domain?
+    """A query whether a Workload's Pods fit on the nodes of their flavors, in their topology domains.
 
     `flavors` has the flavor of each pod set that is placed by topology. The Pods of the Workloads `without`
     count as gone, and with `emptied` those of all Workloads. `beside` got their reservation from the model.

@@ -26,8 +26,8 @@ class _Bucket:
 
 
 class QueueBacklog:
-    """One queue's waiting Workloads. `pop_admitted_head`, `set_head_aside` and `pin_head` settle the last
-    `head`.
+    """One queue's waiting Workloads. `pop_admitted_head`, `set_head_aside` and `pin_preemptor_as_head` settle
+    the last `head`.
 
     Partial admission is not modelled.
     """
@@ -57,13 +57,13 @@ class QueueBacklog:
     def head(self, lowest_priority: int) -> KueueWorkload | None:
         """Return the Workload that bids next. No user of quota has a priority below `lowest_priority`."""
         if self._awake and not self._is_strict:  # a strict head blocks quota even if it fails
-            reach, rivals = self._max_obtainable(), self._highest_sibling_shares()
+            reach, rivals = self._max_obtainable_by_resource(), self._highest_sibling_shares()
             self._awake = {
                 key: alike
                 for key, alike in self._awake.items()
                 if all(
                     amount <= reach.get(name, 0)
-                    or self._may_preempt_for(name, amount, alike.priority > lowest_priority, rivals)
+                    or self._may_preempt_to_borrow(name, amount, alike.priority > lowest_priority, rivals)
                     for name, amount in alike.asks
                 )
             }
@@ -85,11 +85,10 @@ class QueueBacklog:
             del self._awake[self._head]
         return not self._is_strict
 
-    def pin_head(self) -> None:
-        """Let a preemptor stay the head while it waits for its victims."""
+    def pin_preemptor_as_head(self) -> None:
         self._is_head_kept = not self._is_strict
 
-    def _max_obtainable(self) -> dict[str, int]:
+    def _max_obtainable_by_resource(self) -> dict[str, int]:
         """For each resource, at least as much as one flavor has free or could take back from borrowers."""
         tree, node = self._tree, self.queue.node
         owners = () if self.queue.reclaim_within_cohort == "Never" else tree.path_to_root(node)[:-1]
@@ -112,12 +111,10 @@ class QueueBacklog:
             for ours, parent in pairwise(tree.path_to_root(self.queue.node))
         }
 
-    def _may_preempt_for(
+    def _may_preempt_to_borrow(
         self, resource: str, amount: int, outranks_some: bool, rivals: dict[QuotaNode, DominantShare]
     ) -> bool:
-        """Whether a Workload may preempt for an `amount` beyond `_max_obtainable`, which it would have to
-        borrow.
-        """
+        """Whether a Workload may preempt for an `amount` that its queue would have to borrow."""
 
         def policy_allows(policy: str) -> bool:
             return policy != "Never" if outranks_some else policy in ("Any", "LowerOrNewerEqualPriority")

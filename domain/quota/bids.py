@@ -18,7 +18,10 @@ from ganger.domain.quota.preemption import QuotaNeed, Victims
 
 
 class QuotaBid(NamedTuple):
-    """`grade` is FITS, PREEMPTS, NO_VICTIMS or NO. `no_topology`: the nodes are why it does not fit."""
+    """The flavors and victims that a Workload would get if it were alone in a Kueue cycle.
+
+    `grade` is FITS, PREEMPTS, NO_VICTIMS or NO. With `no_topology`, the nodes are why it does not fit.
+    """
 
     need: QuotaNeed
     choice: FlavorChoice
@@ -30,7 +33,7 @@ class QuotaBid(NamedTuple):
     def succeeds(self) -> bool:
         return self.grade > FitGrade.NO_VICTIMS
 
-    def granted_admission(self) -> Admission:
+    def to_granted_admission(self) -> Admission:
         choice, queue = self.choice, self.need.queue
         used = {pair.flavor for pair in choice.usage}
         return Admission(
@@ -47,7 +50,7 @@ class QuotaBid(NamedTuple):
             grades=tuple(choice.grades),
         )
 
-    def waiting_admission(self, blocked_by: tuple[str, ...] = ()) -> Admission:
+    def to_waiting_admission(self, blocked_by: tuple[str, ...] = ()) -> Admission:
         return Admission(
             outcome="waits",
             cluster_queue=self.need.queue.name,
@@ -59,8 +62,8 @@ class QuotaBid(NamedTuple):
         )
 
 
-def compute_bid(draft: QuotaDraft, workload: KueueWorkload, queue: ClusterQueue) -> QuotaBid:
-    """The first bid that succeeds, or else the very first.
+def compute_flavors_and_victims(draft: QuotaDraft, workload: KueueWorkload, queue: ClusterQueue) -> QuotaBid:
+    """Return what `workload` would get alone in a cycle: the first try that succeeds, else the first.
 
     If an attempt fails whose search had stopped early, Kueue at once makes another from the next flavor on.
     """
@@ -106,7 +109,7 @@ def _bid_for_flavors(
     need = QuotaNeed(workload, queue, request, tuple(choice.short))
     if choice.grade is FitGrade.NO:
         return QuotaBid(need, choice, FitGrade.NO, [])
-    placed = _topology_flavors(draft, choice.flavors)
+    placed = _topology_flavor_by_pod_set(draft, choice.flavors)
     if placed:
         need = need._replace(
             topology=TopologyQuestion(workload=workload, flavors=placed, counts=choice.counts)
@@ -126,8 +129,9 @@ def _bid_for_flavors(
     return QuotaBid(need, choice, FitGrade.NO_VICTIMS, [], no_topology=choice.grade is FitGrade.FITS)
 
 
-def _topology_flavors(draft: QuotaDraft, flavors: Mapping[str, Mapping[str, str]]) -> dict[str, str]:
-    """For each pod set that has a flavor with a topology, that flavor."""
+def _topology_flavor_by_pod_set(
+    draft: QuotaDraft, flavors: Mapping[str, Mapping[str, str]]
+) -> dict[str, str]:
     return {
         pod_set: flavor
         for pod_set, chosen in flavors.items()

@@ -15,7 +15,7 @@ import msgspec
 from msgspec import structs
 
 from ganger.domain.quota.answers import Admission, FitGrade, QueueStop, QuotaEviction, Settlement
-from ganger.domain.quota.bids import QuotaBid, compute_bid
+from ganger.domain.quota.bids import QuotaBid, compute_flavors_and_victims
 from ganger.domain.quota.draft import FitsTopology, QuotaDraft, QuotaUser
 from ganger.domain.quota.objects import (
     ClusterQueue,
@@ -26,7 +26,7 @@ from ganger.domain.quota.objects import (
     QuotaReservation,
 )
 from ganger.domain.quota.order import QueueSortKey, heads_in_cycle_order, queue_sort_key
-from ganger.domain.quota.stops import cluster_queue_of, due_eviction_reason
+from ganger.domain.quota.stop_reasons import cluster_queue_of, due_eviction_reason
 from ganger.domain.quota.tree import QuotaTree
 
 MOST_STEPS = 3_000_000
@@ -53,20 +53,20 @@ class QuotaContest:
         self.draft = draft
         self._clock_us = draft.objects.now_us
 
-    def resolve_bids(self, bids: list[QuotaBid]) -> list[HeadTurn]:
+    def grant_quota_in_cycle_order(self, bids: list[QuotaBid]) -> list[HeadTurn]:
         """Handle the heads in turn. What preemptors and heads without victims claim lasts for this cycle."""
         draft, tree = self.draft, self.draft.tree
         turns = []
         claims: list[tuple[QuotaBid, Mapping[FlavorResource, int]]] = []
         doomed: dict[str, QuotaUser] = {}
         for bid in heads_in_cycle_order(draft, bids):
-            need, granted = bid.need, bid.succeeds and self._still_fits(bid, doomed)
+            need, granted = bid.need, bid.succeeds and self._bid_still_fits(bid, doomed)
             if granted:
                 claim = need.request
                 doomed |= {holder.key: holder for holder, _ in bid.victims}
             else:
-                claim = self._blocked_quota(bid) if bid.grade is FitGrade.NO_VICTIMS else {}
-            rivals = _rival_workloads(bid, claims) if bid.succeeds and not granted else ()
+                claim = self._quota_blocked_by_failed_head(bid) if bid.grade is FitGrade.NO_VICTIMS else {}
+            rivals = _workloads_claiming_same_quota(bid, claims) if bid.succeeds and not granted else ()
             turns.append(HeadTurn(bid, granted, rivals))
             if granted and not bid.victims:
                 draft.reserve(need.workload, self._new_reservation(bid))
@@ -78,7 +78,7 @@ class QuotaContest:
                 tree.add_usage(bid.need.queue.node, claim, -1)
         return turns
 
-    def _still_fits(self, bid: QuotaBid, doomed: Mapping[str, QuotaUser]) -> bool:
+    def _bid_still_fits(self, bid: QuotaBid, doomed: Mapping[str, QuotaUser]) -> bool:
         if any(holder.key in doomed for holder, _ in bid.victims):
             return False
         tree, need = self.draft.tree, bid.need
@@ -87,7 +87,7 @@ class QuotaContest:
             fits = all(amount <= tree.free(need.queue.node, pair) for pair, amount in need.request.items())
         return fits and self.draft.has_topology_room(need.topology, gone)
 
-    def _blocked_quota(self, bid: QuotaBid) -> dict[FlavorResource, int]:
+    def _quota_blocked_by_failed_head(self, bid: QuotaBid) -> dict[FlavorResource, int]:
         """Return the quota that a head without victims denies later heads: it could not reclaim it."""
         tree, queue = self.draft.tree, bid.need.queue
         if queue.reclaim_within_cohort == "Any":
@@ -111,7 +111,7 @@ class QuotaContest:
         )
 
 
-def _rival_workloads(
+def _workloads_claiming_same_quota(
     bid: QuotaBid, claims: Iterable[tuple[QuotaBid, Mapping[FlavorResource, int]]]
 ) -> tuple[str, ...]:
     return tuple(
@@ -168,7 +168,7 @@ class QuotaCycles:
                 and len({(one.namespace, one.queue) for _, one in pending.heap}) > 1
             ):
                 field = "spec.admissionScope.admissionMode"
-                self._mark_unknown(
+                self._mark_queued_workloads_unknown(
                     pending, QueueStop("notModelled", "ClusterQueue", pending.queue.name, field, mode)
                 )
 
@@ -176,7 +176,6 @@ class QuotaCycles:
         return self._lines[queue.name].head if queue.name in self._lines else None
 
     def skip_queues(self, queues: set[str]) -> None:
-        """Give no more turns to the Workloads of `queues`."""
         self._left_out |= queues
 
     def _enqueue(self, workload: KueueWorkload) -> None:
@@ -188,8 +187,7 @@ class QuotaCycles:
                 self._lines[queue.name] = _PendingQueue(queue)
             heappush(self._lines[queue.name].heap, (queue_sort_key(workload), workload))
 
-    def _mark_unknown(self, pending: _PendingQueue, stop: QueueStop) -> None:
-        """Move all Workloads that still wait in a queue to `unknown`, with `stop` as the reason."""
+    def _mark_queued_workloads_unknown(self, pending: _PendingQueue, stop: QueueStop) -> None:
         while workload := pending.head:
             self.unknown[workload.key] = (stop,)
             pending.pop()
@@ -200,7 +198,7 @@ class QuotaCycles:
             self._enqueue(workload)
         for name, line in self._lines.items():
             line.requeue_all()
-            self._mark_unknown(line, QueueStop("cutOff", "ClusterQueue", name))
+            self._mark_queued_workloads_unknown(line, QueueStop("cutOff", "ClusterQueue", name))
         self.moved = False
 
     def run_cycle(self) -> list[HeadTurn]:
@@ -212,11 +210,13 @@ class QuotaCycles:
                 if self.draft.steps > MOST_STEPS:
                     self._abort_at_step_limit()
                     return []
-                bids.append(self._bid(head, pending.queue))
-        turns = self._contest.resolve_bids([bid for bid in bids if self._check_topology_modelled(bid)])
+                bids.append(self._compute_or_reuse_bid(head, pending.queue))
+        turns = self._contest.grant_quota_in_cycle_order(
+            [bid for bid in bids if self._check_topology_modelled(bid)]
+        )
         self.moved = bool(self._returning)
         for turn in turns:
-            self._advance_queue(turn)
+            self._update_queue_after_turn(turn)
         victims = [holder for turn in turns if turn.granted for holder, _ in turn.bid.victims]
         for workload in self._returning:
             self._enqueue(workload)
@@ -226,16 +226,16 @@ class QuotaCycles:
                 pending.requeue_all()
         return turns
 
-    def _bid(self, workload: KueueWorkload, queue: ClusterQueue) -> QuotaBid:
+    def _compute_or_reuse_bid(self, workload: KueueWorkload, queue: ClusterQueue) -> QuotaBid:
         """Compute a bid. A failed one is reused for equal Workloads until the usage changes."""
         self.draft.steps += _STEPS_OF_A_BID
         if self._failed_at != self.draft.changes:
             self._failed, self._failed_at = {}, self.draft.changes
-        age = workload.queued_us if queue.within_cluster_queue == "LowerOrNewerEqualPriority" else 0
+        age = workload.queue_order_time_us if queue.within_cluster_queue == "LowerOrNewerEqualPriority" else 0
         alike = queue.name, workload.priority, age, msgspec.msgpack.encode(workload.pod_sets)
         if failed := self._failed.get(alike):
             return failed._replace(need=failed.need._replace(workload=workload))
-        bid = compute_bid(self.draft, workload, queue)
+        bid = compute_flavors_and_victims(self.draft, workload, queue)
         if not bid.succeeds and not bid.need.topology:
             self._failed[alike] = bid
         return bid
@@ -248,10 +248,10 @@ class QuotaCycles:
         stop = QueueStop(
             "notModelled", "ResourceFlavor", flavor.name, "spec.topologyName", flavor.topology or ""
         )
-        self._mark_unknown(self._lines[bid.need.queue.name], stop)
+        self._mark_queued_workloads_unknown(self._lines[bid.need.queue.name], stop)
         return False
 
-    def _advance_queue(self, turn: HeadTurn) -> None:
+    def _update_queue_after_turn(self, turn: HeadTurn) -> None:
         workload, pending = turn.bid.need.workload, self._lines[turn.bid.need.queue.name]
         strict = pending.queue.queueing_strategy == "StrictFIFO"
         if turn.granted:
@@ -271,19 +271,22 @@ class QuotaCycles:
 def run_until_settled(
     objects: QuotaObjects, fits_topology: FitsTopology | None = None, *, tree: QuotaTree | None = None
 ) -> Settlement:
-    """Run cycles until nothing changes. No job ends and no time passes; the arguments are as for `admit`."""
+    """Run cycles until nothing changes.
+
+    No job ends and no time passes; the arguments are as for `predict_admission`.
+    """
     draft = QuotaDraft(tree or QuotaTree(objects), fits_topology)
     evicted = {one.workload: one for one in _apply_due_evictions(draft)}
     admitted: dict[str, Admission] = {}
     unknown: dict[str, tuple[QueueStop, ...]] = {}
     at_rest = True
-    for _, waiting in sorted(waiting_by_root(draft).items(), key=lambda item: item[0] or ()):
+    for _, waiting in sorted(waiting_workloads_by_root(draft).items(), key=lambda item: item[0] or ()):
         cycles = QuotaCycles(draft, waiting)
         preempted: dict[str, Admission] = {}
-        for turn in run_all_turns(cycles):
+        for turn in run_cycles_and_yield_turns(cycles):
             if not turn.granted:
                 continue
-            key, admission = turn.bid.need.workload.key, turn.bid.granted_admission()
+            key, admission = turn.bid.need.workload.key, turn.bid.to_granted_admission()
             for victim in admission.victims:
                 # One that the model itself had admitted loses nothing that it has now.
                 if admitted.pop(victim.workload, None) is None:
@@ -303,7 +306,7 @@ def run_until_settled(
     )
 
 
-def run_all_turns(cycles: QuotaCycles) -> Iterator[HeadTurn]:
+def run_cycles_and_yield_turns(cycles: QuotaCycles) -> Iterator[HeadTurn]:
     """Run cycles and yield their turns, until they rest or preempt in a circle."""
     evictions: Counter[str] = Counter()
     circling = False
@@ -315,7 +318,7 @@ def run_all_turns(cycles: QuotaCycles) -> Iterator[HeadTurn]:
                 circling = circling or evictions[holder.key] > MOST_EVICTIONS
 
 
-def waiting_by_root(draft: QuotaDraft) -> dict[QuotaNode | None, list[KueueWorkload]]:
+def waiting_workloads_by_root(draft: QuotaDraft) -> dict[QuotaNode | None, list[KueueWorkload]]:
     """The Workloads without quota, by the root of their queue's tree; None for those that reach no queue."""
     roots = {
         name: draft.tree.path_to_root(one.node)[-1] for name, one in draft.objects.cluster_queues.items()

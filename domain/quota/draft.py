@@ -13,7 +13,12 @@ from ganger.domain.quota.objects import (
     QuotaNode,
     QuotaReservation,
 )
-from ganger.domain.quota.stops import cluster_queue_of, queue_stops, route_stops, workload_stops
+from ganger.domain.quota.stop_reasons import (
+    cluster_queue_of,
+    cluster_queue_stop_reasons,
+    local_queue_stop_reasons,
+    workload_stop_reasons,
+)
 from ganger.domain.quota.tree import FairShares, QuotaTree
 
 FitsTopology: TypeAlias = Callable[[TopologyQuestion], bool]
@@ -56,21 +61,21 @@ class QuotaDraft:
         if route not in self._route_stops:
             queue = cluster_queue_of(self.objects, workload)
             of_queue = self._cached_queue_stops(queue) if queue else ()
-            self._route_stops[route] = (*route_stops(self.objects, workload), *of_queue)
-        return (*workload_stops(self.objects, workload), *self._route_stops[route])
+            self._route_stops[route] = (*local_queue_stop_reasons(self.objects, workload), *of_queue)
+        return (*workload_stop_reasons(self.objects, workload), *self._route_stops[route])
 
     def _cached_queue_stops(self, queue: ClusterQueue) -> tuple[QueueStop, ...]:
         if queue.name not in self._queue_stops:
-            self._queue_stops[queue.name] = tuple(queue_stops(self.tree, queue))
+            self._queue_stops[queue.name] = tuple(cluster_queue_stop_reasons(self.tree, queue))
         return self._queue_stops[queue.name]
 
-    def is_stopped(self, queue: QuotaNode) -> bool:
+    def is_queue_inactive(self, queue: QuotaNode) -> bool:
         """Whether the queue is inactive. It still lends, and its Workloads cannot be victims."""
         return any(
             not stop.cannot_tell for stop in self._cached_queue_stops(self.objects.cluster_queues[queue.name])
         )
 
-    def quota_users(self, queue: QuotaNode, pairs: tuple[FlavorResource, ...]) -> list[QuotaUser]:
+    def workloads_using_quota(self, queue: QuotaNode, pairs: tuple[FlavorResource, ...]) -> list[QuotaUser]:
         """Return the Workloads of `queue` that use one of `pairs`, in the order of victims."""
         cache = self._holders.setdefault(queue, {})
         if pairs not in cache:
@@ -88,9 +93,8 @@ class QuotaDraft:
         self.add_usage(structs.replace(workload, reservation=reservation, evicted=False))
 
     def add_usage(self, workload: KueueWorkload) -> None:
-        """Count the reservation that a Workload has."""
         assert workload.reservation is not None
-        self.tree.add(self._record_change(workload, workload.reservation))
+        self.tree.add(self._record_changed_workload(workload, workload.reservation))
 
     def evict(self, workload: KueueWorkload) -> KueueWorkload:
         """Mark `workload` as evicted, and return it as it then is. It uses its quota until `release`."""
@@ -103,16 +107,20 @@ class QuotaDraft:
         if workload.reservation is None:
             return workload
         self.tree.remove(workload)
-        return self._record_change(structs.replace(workload, reservation=None), workload.reservation)
+        return self._record_changed_workload(
+            structs.replace(workload, reservation=None), workload.reservation
+        )
 
-    def _record_change(self, workload: KueueWorkload, reservation: QuotaReservation) -> KueueWorkload:
+    def _record_changed_workload(
+        self, workload: KueueWorkload, reservation: QuotaReservation
+    ) -> KueueWorkload:
         self._holders.pop(QuotaNode("ClusterQueue", reservation.cluster_queue), None)
         self.changed[workload.key] = workload
         self.changes += 1
         return workload
 
     def has_topology_room(self, question: TopologyQuestion | None, victims: Iterable[QuotaUser] = ()) -> bool:
-        """Ask `fits_topology` the `question`, after the decisions so far and without `victims`."""
+        """Whether the Pods fit in their topology domains, after the decisions so far, without `victims`."""
         if question is None or self.fits_topology is None:
             return True
         gone = {victim.key for victim in victims}

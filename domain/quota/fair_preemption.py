@@ -55,12 +55,12 @@ class _FairSearch:
         self._within_quota = need.is_within_quota(draft.tree)
 
     def propose_victims(self) -> Iterator[tuple[QuotaUser, VictimReason]]:
-        for holder, reason in self._victims_by_strategies(self._candidates()):
+        for holder, reason in self._victims_by_strategies(self._victim_candidates_by_queue()):
             yield holder, reason
             for node in self._tree.path_to_root(holder.queue):
                 self._shares.pop(node, None)
 
-    def _candidates(self) -> _Candidates:
+    def _victim_candidates_by_queue(self) -> _Candidates:
         """The candidates of each queue, without the branches that both strategies would pass over.
 
         Such a branch has a lower share than the own one has even without all its candidates.
@@ -73,9 +73,9 @@ class _FairSearch:
                 with tree.without_usage_of(
                     [holder.workload for line in by_queue.values() for holder in line]
                 ):
-                    lowest = self._draft.shares.dominant_share(ours, self._request_at(ours))
+                    lowest = self._draft.shares.dominant_share(ours, self._request_seen_by_ancestor(ours))
             for theirs in tree.children(parent):
-                if theirs != ours and self._share(theirs) >= lowest:
+                if theirs != ours and self._dominant_share_with_request(theirs) >= lowest:
                     borrowers = (
                         queue for queue in tree.queues_under(theirs) if tree.borrows_any(queue, need.short)
                     )
@@ -94,8 +94,9 @@ class _FairSearch:
                 yield candidates.popleft(), "InClusterQueue" if queue == self._own else "InCohortReclamation"
                 continue
             ours, theirs = self._diverging_ancestors(queue)
-            share = self._share(ours)
-            if share > self._share(theirs):  # A share only falls when a victim goes, so none would pass.
+            share = self._dominant_share_with_request(ours)
+            # A share only falls when a victim goes, so none would pass.
+            if share > self._dominant_share_with_request(theirs):
                 again.setdefault(queue, deque()).extend(candidates)
                 candidates.clear()
             # Workloads with the same usage get the same verdict.
@@ -112,7 +113,7 @@ class _FairSearch:
                 again.setdefault(queue, deque()).append(holder)
         for queue in self._queues_by_highest_share(again):
             ours, theirs = self._diverging_ancestors(queue)
-            if self._share(ours) < self._share(theirs):
+            if self._dominant_share_with_request(ours) < self._dominant_share_with_request(theirs):
                 yield again[queue][0], "InCohortFairSharing"
             again[queue].clear()  # This strategy takes at most one victim from a queue.
 
@@ -138,7 +139,7 @@ class _FairSearch:
             shares = below[node]
             for child in [child for child, share in shares.items() if share is None]:
                 if has_candidates(child) and (child in self._own_path or self._share_if_borrowing(child)):
-                    shares[child] = self._share(child)
+                    shares[child] = self._dominant_share_with_request(child)
                 else:
                     del shares[child]
             if not shares:
@@ -152,28 +153,27 @@ class _FairSearch:
             return min(equals, key=lambda one: (by_queue[one][0].staying, one == self._own, by_queue[one][0]))
 
         while has_candidates(root := self._own_path[-1]):
-            if found := pick_queue_below(root):
-                yield found
-                invalidate_shares(found)
+            if next_queue := pick_queue_below(root):
+                yield next_queue
+                invalidate_shares(next_queue)
 
     def _diverging_ancestors(self, queue: QuotaNode) -> tuple[QuotaNode, QuotaNode]:
         """The two children of the common ancestor: above the own queue, and above `queue`."""
         paths = zip(reversed(self._own_path), reversed(self._tree.path_to_root(queue)), strict=False)
         return next((ours, theirs) for ours, theirs in paths if ours != theirs)
 
-    def _share(self, node: QuotaNode) -> DominantShare:
+    def _dominant_share_with_request(self, node: QuotaNode) -> DominantShare:
         return self._share_if_borrowing(node) or NO_SHARE
 
     def _share_if_borrowing(self, node: QuotaNode) -> DominantShare | None:
         """The share of `node` with the request counted in; None if it borrows nothing."""
         if node not in self._shares:
-            more = self._request_at(node) if node in self._own_path else {}
-            borrows = self._tree.borrowing_with(node, more)
+            more = self._request_seen_by_ancestor(node) if node in self._own_path else {}
+            borrows = self._tree.borrowed_with_extra_usage(node, more)
             self._shares[node] = self._draft.shares.dominant_share(node, more) if borrows else None
         return self._shares[node]
 
-    def _request_at(self, node: QuotaNode) -> Mapping[FlavorResource, int]:
-        """The part of the request that `node`, on the own path, would see."""
+    def _request_seen_by_ancestor(self, node: QuotaNode) -> Mapping[FlavorResource, int]:
         more = self._need.request
         for lower in self._own_path[: self._own_path.index(node)]:
             more = self._tree.usage_above_guarantee(lower, more)

@@ -22,7 +22,7 @@ from ganger.domain.quota.objects import (
     KueueWorkload,
     ResourceFlavor,
 )
-from ganger.domain.quota.preemption import QuotaNeed, Victims, classical_victims
+from ganger.domain.quota.preemption import QuotaNeed, Victims, victims_without_fair_sharing
 
 ResumeIndexes: TypeAlias = dict[tuple[str, int], int]
 """For a pod set and the index of a resource group: the index of the flavor at which the search begins."""
@@ -45,7 +45,7 @@ class FlavorChoice:
 
 def find_victims(draft: QuotaDraft, need: QuotaNeed) -> Victims:
     """Return the Workloads that `need` would preempt. The draft stays as it is."""
-    return (fair_sharing_victims if draft.objects.fair_sharing else classical_victims)(draft, need)
+    return (fair_sharing_victims if draft.objects.fair_sharing else victims_without_fair_sharing)(draft, need)
 
 
 class FlavorSearch:
@@ -60,7 +60,7 @@ class FlavorSearch:
         """Flavors for so many Pods of each pod set. It ends at the first pod set that gets none."""
         choice = FlavorChoice(counts)
         for pod_set in self._workload.pod_sets:
-            self._assign_pod_set(choice, pod_set, resume)
+            self._assign_flavors_to_pod_set(choice, pod_set, resume)
             if choice.grade is FitGrade.NO:
                 break
         return choice
@@ -68,13 +68,15 @@ class FlavorSearch:
     def request_by_flavor(self, preferred: Collection[str]) -> Counter[FlavorResource]:
         """Sum the Workload's requests, in `preferred` flavors or else in the first that suit its Pods."""
         total: Counter[FlavorResource] = Counter()
-        known = self._draft.objects.flavors
+        flavors = self._draft.objects.flavors
         for pod_set in self._workload.pod_sets:
             requests = self._pod_set_requests(pod_set, pod_set.count)
             for group in self._queue.groups:
                 asked = {name: requests[name] for name in group.resources if name in requests}
                 suited = (
-                    name for name in group.flavors if not self._flavor_mismatch(pod_set, known[name], asked)
+                    name
+                    for name in group.flavors
+                    if not self._find_flavor_mismatch(pod_set, flavors[name], asked)
                 )
                 if flavor := min(suited, key=lambda name: name not in preferred, default=None):
                     total.update({FlavorResource(flavor, name): amount for name, amount in asked.items()})
@@ -86,7 +88,9 @@ class FlavorSearch:
             requests["pods"] = count
         return requests
 
-    def _assign_pod_set(self, choice: FlavorChoice, pod_set: KueuePodSet, resume: ResumeIndexes) -> None:
+    def _assign_flavors_to_pod_set(
+        self, choice: FlavorChoice, pod_set: KueuePodSet, resume: ResumeIndexes
+    ) -> None:
         requests = self._pod_set_requests(pod_set, choice.counts[pod_set.name])
         choice.uncovered = tuple(
             sorted(name for name, n in requests.items() if n and name not in self._covered)
@@ -126,17 +130,17 @@ class FlavorSearch:
         self,
         pod_set: KueuePodSet,
         flavors: Sequence[str],
-        asked: Mapping[str, int],
+        requests: Mapping[str, int],
         taken: Mapping[FlavorResource, int],
     ) -> tuple[list[FlavorGrade], FlavorGrade | None]:
         """Return the flavors that are tried, and the one that wins by `flavorFungibility`."""
         tried = []
         for name in flavors:
-            grade = self._flavor_mismatch(pod_set, self._draft.objects.flavors[name], asked)
+            grade = self._find_flavor_mismatch(pod_set, self._draft.objects.flavors[name], requests)
             if grade is None:
-                pairs = [FlavorResource(name, resource) for resource in asked]
+                pairs = [FlavorResource(name, resource) for resource in requests]
                 resources = tuple(
-                    self._grade_resource(one, asked[one.resource] + taken.get(one, 0)) for one in pairs
+                    self._grade_resource_fit(one, requests[one.resource] + taken.get(one, 0)) for one in pairs
                 )
                 worst = min(resources, key=self._preference_key)
                 grade = FlavorGrade(
@@ -147,13 +151,13 @@ class FlavorSearch:
                     resources=resources,
                 )
             tried.append(grade)
-            if self._ends_search(grade):
+            if self._stops_search_at_flavor(grade):
                 return tried, grade
         return tried, max(
             (one for one in tried if one.grade is not FitGrade.NO), key=self._preference_key, default=None
         )
 
-    def _ends_search(self, flavor: FlavorGrade) -> bool:
+    def _stops_search_at_flavor(self, flavor: FlavorGrade) -> bool:
         return (
             flavor.grade > FitGrade.NO_VICTIMS
             and (flavor.grade is FitGrade.FITS or self._queue.when_can_preempt == "MayStopSearch")
@@ -165,11 +169,11 @@ class FlavorSearch:
             return one.grade is not FitGrade.NO, -one.level, one.grade
         return one.grade is not FitGrade.NO, one.grade, -one.level
 
-    def _flavor_mismatch(
+    def _find_flavor_mismatch(
         self, pod_set: KueuePodSet, flavor: ResourceFlavor, asked: Mapping[str, int]
     ) -> FlavorGrade | None:
         out = FlavorGrade(pod_set=pod_set.name, flavor=flavor.name, grade=FitGrade.NO)
-        if self._differs_in_topology(pod_set, flavor, asked):
+        if self._has_topology_mismatch(pod_set, flavor, asked):
             return structs.replace(out, out="topology")
         for taint in flavor.node_taints:
             if taint.effect != "PreferNoSchedule" and not is_taint_tolerated(
@@ -184,7 +188,7 @@ class FlavorSearch:
             return structs.replace(out, out="nodeAffinity")
         return None
 
-    def _differs_in_topology(
+    def _has_topology_mismatch(
         self, pod_set: KueuePodSet, flavor: ResourceFlavor, asked: Mapping[str, int]
     ) -> bool:
         if pod_set.wants_topology or pod_set.required_topology:
@@ -195,14 +199,14 @@ class FlavorSearch:
             known[name].topology for group in self._queue.groups for name in group.flavors
         )
 
-    def _grade_resource(self, pair: FlavorResource, request: int) -> ResourceGrade:
+    def _grade_resource_fit(self, pair: FlavorResource, request: int) -> ResourceGrade:
         if (pair, request) not in self._graded:
             tree, node = self._draft.tree, self._queue.node
             free, most = tree.free(node, pair), tree.potential_available(node, pair)
             grade, level = (
                 (FitGrade.NO, 0) if request > most else self._grade_and_borrow_level(pair, request, free)
             )
-            limit = None if request <= free else tree.binding_limit(node, pair, idle=request > most)
+            limit = None if request <= free else tree.tightest_limit(node, pair, idle=request > most)
             self._graded[pair, request] = ResourceGrade(
                 pair=pair, grade=grade, request=request, free=free, most=most, level=level, limit=limit
             )

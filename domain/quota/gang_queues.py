@@ -79,7 +79,7 @@ GangUsages: TypeAlias = tuple[tuple[QueuedGang, int], ...]
 
 
 class QuotaOverrun(NamedTuple):
-    """`asked` of `resource` is more than what `holders` leave of `limit`, which `rule` sets for `queue`."""
+    """An exceeded limit: `asked` is more than `holders` leave of the `limit` that `rule` sets for `queue`."""
 
     queue: str
     rule: str
@@ -119,7 +119,7 @@ class GangQueues:
             above = path[above].parent
         return list(path.values())
 
-    def with_updated_status(self, before: "GangQueues") -> "GangQueues":
+    def with_reported_usage_adjusted(self, before: "GangQueues") -> "GangQueues":
         """Adjust each `reported` use by the change since `before`: no scheduler does so in a fork."""
         queues = dict(self.queues)
         for name, queue in self.queues.items():
@@ -161,37 +161,42 @@ class GangQueues:
                 found.setdefault(queue.name, []).append(gang)
         return found
 
-    def find_overruns(
+    def find_exceeded_limits(
         self,
         queue: GangQueue,
         rule: str,
         limits: ByResource,
-        asked: ByResource,
+        requests: ByResource,
         held: UsageGetter | None = None,
     ) -> Iterator[QuotaOverrun]:
-        """Yield where `asked` exceeds `limits` of `queue`. `held` gives what counts of a gang, if not all."""
-        for resource in sorted(name for name in asked if asked[name] and name in limits):
-            holders, in_all = self._resource_users(queue.name, resource, held)
+        """Yield where `requests` exceeds `limits` of `queue`.
+
+        `held` gives what counts of a gang, if not all.
+        """
+        for resource in sorted(name for name in requests if requests[name] and name in limits):
+            holders, in_all = self._gangs_using_resource(queue.name, resource, held)
             used = max(in_all, 0 if held else queue.reported.get(resource, 0))
-            if used + asked[resource] > limits[resource]:
+            if used + requests[resource] > limits[resource]:
                 yield QuotaOverrun(
-                    queue.name, rule, resource, limits[resource], asked[resource], used, holders
+                    queue.name, rule, resource, limits[resource], requests[resource], used, holders
                 )
 
-    def _resource_users(self, name: str, resource: str, held: UsageGetter | None) -> tuple[GangUsages, int]:
+    def _gangs_using_resource(
+        self, name: str, resource: str, held: UsageGetter | None
+    ) -> tuple[GangUsages, int]:
         """Return the gangs below a queue that use `resource`, and their sum. Cached for backlogs."""
-        if (key := (name, resource, held)) not in self._users_cache:
+        if (key := (name, resource, held)) not in self._gang_usage_cache:
             amounts = ((gang, held(gang) if held else gang.allocated) for gang in self.gangs_under(name))
             holders = tuple((gang, each[resource]) for gang, each in amounts if each.get(resource))
-            self._users_cache[key] = holders, sum(amount for _, amount in holders)
-        return self._users_cache[key]
+            self._gang_usage_cache[key] = holders, sum(amount for _, amount in holders)
+        return self._gang_usage_cache[key]
 
     @cached_property
-    def _users_cache(self) -> dict[tuple[str, str, UsageGetter | None], tuple[GangUsages, int]]:
+    def _gang_usage_cache(self) -> dict[tuple[str, str, UsageGetter | None], tuple[GangUsages, int]]:
         return {}
 
     @cached_property
-    def totals(self) -> dict[str, QueueTotals]:
+    def totals_by_queue(self) -> dict[str, QueueTotals]:
         """The allocated and pending amounts of the gangs directly in each queue that has any."""
         return {
             name: QueueTotals(

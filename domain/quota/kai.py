@@ -30,12 +30,14 @@ def is_preemptible(preemptibility: str, priority: int) -> bool:
     return priority < NOT_PREEMPTIBLE_FROM
 
 
-def kai_overruns(tree: GangQueues, gang: QueuedGang) -> list[QuotaOverrun]:
+def exceeded_kai_limits(tree: GangQueues, gang: QueuedGang) -> list[QuotaOverrun]:
     """The limits that stop `gang`, then the quotas: only a preemptible gang may exceed those."""
     chain = tree.path_to_root(gang.queue)
-    found = [each for queue in chain for each in tree.find_overruns(queue, LIMIT, queue.limit, gang.step)]
+    found = [
+        each for queue in chain for each in tree.find_exceeded_limits(queue, LIMIT, queue.limit, gang.step)
+    ]
     for queue in () if gang.preemptible else chain:
-        found += tree.find_overruns(queue, QUOTA, queue.quota, gang.step, _non_preemptible_usage)
+        found += tree.find_exceeded_limits(queue, QUOTA, queue.quota, gang.step, _non_preemptible_usage)
     return found
 
 
@@ -57,7 +59,7 @@ class KaiShares(NamedTuple):
 
 
 def fair_shares(tree: GangQueues, total: ByResource) -> KaiShares:
-    """The shares without past use, which counts only with time-based fair share."""
+    """Compute each queue's fair share of `total`. Past use, for time-based fair share, is ignored."""
     if tree.problems:
         return KaiShares({}, total, (f"Queue {min(tree.problems)} cannot be read",))
     if cycle := [name for name in sorted(tree.queues) if tree.path_to_root(name)[-1].parent == name]:
@@ -110,14 +112,14 @@ def divide_among_siblings(
             unsatisfied = [name for name in peers if share[name] < demand[name]]
             offered, weight, is_left = rest, sum(weights[name] for name in unsatisfied), False
             for name in unsatisfied:
-                due, given = offered * weights[name] / weight, demand[name] - share[name]
-                if given <= due:
-                    is_left |= given < due
+                due, portion = offered * weights[name] / weight, demand[name] - share[name]
+                if portion <= due:
+                    is_left |= portion < due
                     remainders.pop(name, None)
-                elif (given := due // unit * unit) < due:
-                    remainders[name] = (-priority, given - due)
-                share[name] += given
-                rest -= given
+                elif (portion := due // unit * unit) < due:
+                    remainders[name] = (-priority, portion - due)
+                share[name] += portion
+                rest -= portion
     # 3. What rounding has left goes to the largest remainders, one unit each.
     for name in sorted((name for name in share if name in remainders), key=remainders.__getitem__):
         share[name] += min(unit, rest)
@@ -141,9 +143,8 @@ class KaiVictim(NamedTuple):
     until: int
 
 
-def fair_share_overruns(tree: GangQueues, shares: KaiShares, gang: QueuedGang) -> list[QuotaOverrun]:
-    """Return where the queue of `gang` would exceed its fair share with it."""
-    return list(tree.find_overruns(tree.queues[gang.queue], "share", shares.of[gang.queue], gang.step))
+def exceeded_fair_shares(tree: GangQueues, shares: KaiShares, gang: QueuedGang) -> list[QuotaOverrun]:
+    return list(tree.find_exceeded_limits(tree.queues[gang.queue], "share", shares.of[gang.queue], gang.step))
 
 
 def eviction_candidates(tree: GangQueues, gang: QueuedGang) -> Iterator[KaiVictim]:
@@ -183,7 +184,7 @@ def reclaimable_victims(
     tree: GangQueues, shares: KaiShares, gang: QueuedGang, victims: Iterable[KaiVictim]
 ) -> Iterator[KaiVictim]:
     """Yield the `victims` of other queues that the shares let `gang` evict, one after the other."""
-    if fair_share_overruns(tree, shares, gang):
+    if exceeded_fair_shares(tree, shares, gang):
         return
     use = {name: queue_usage(tree, name) for name in tree.queues}
     for victim in (each for each in victims if each.gang.queue != gang.queue):

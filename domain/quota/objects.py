@@ -22,7 +22,7 @@ class FlavorResource(NamedTuple):
 
 
 class QuotaNode(NamedTuple):
-    """A place in the tree. `kind` is "ClusterQueue" or "Cohort": the two can have the same name."""
+    """A ClusterQueue or a Cohort as a node of the quota tree. The two kinds can have the same name."""
 
     kind: str
     name: str
@@ -96,7 +96,7 @@ class ClusterQueue(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class LocalQueue(msgspec.Struct, frozen=True, kw_only=True):
-    """The way from a namespace to a ClusterQueue."""
+    """Kueue's LocalQueue: it leads from a namespace to a ClusterQueue."""
 
     namespace: str
     name: str
@@ -124,7 +124,10 @@ class KueuePodSet(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class QuotaReservation(msgspec.Struct, frozen=True, kw_only=True):
-    """`status.admission`. `usage` is without reclaimable Pods; `flavors` is by pod set, then by resource."""
+    """The quota that Kueue has reserved for a Workload: its `status.admission`.
+
+    `usage` is without reclaimable Pods. `flavors` is by pod set, then by resource.
+    """
 
     cluster_queue: str
     usage: Mapping[FlavorResource, int]
@@ -134,7 +137,6 @@ class QuotaReservation(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def total_request(pod_sets: Iterable[KueuePodSet], resource: str) -> int:
-    """How much of `resource` all Pods of `pod_sets` request together."""
     return sum(each.count * each.requests.get(resource, 0) for each in pod_sets)
 
 
@@ -170,8 +172,7 @@ class KueueWorkload(msgspec.Struct, frozen=True, kw_only=True):
         return f"{self.namespace}/{self.name}"
 
     @property
-    def queued_us(self) -> int:
-        """The time by which it is ordered in its queue."""
+    def queue_order_time_us(self) -> int:
         return self.created_us if self.requeued_us is None else self.requeued_us
 
 

@@ -12,8 +12,7 @@ QueueSortKey: TypeAlias = tuple[int, int, str, str]
 
 
 def queue_sort_key(workload: KueueWorkload) -> QueueSortKey:
-    """The sort key within a queue: higher priority, then age."""
-    return -workload.priority, workload.queued_us, workload.uid, workload.key
+    return -workload.priority, workload.queue_order_time_us, workload.uid, workload.key
 
 
 def heads_in_cycle_order(draft: QuotaDraft, bids: Sequence[QuotaBid]) -> Iterator[QuotaBid]:
@@ -55,7 +54,7 @@ def _fair_sharing_order(draft: QuotaDraft, bids: Sequence[QuotaBid]) -> Iterator
         return finalists[node]
 
     def rank_head(node: QuotaNode, bid: QuotaBid, usage: Mapping[FlavorResource, int]) -> _Finalist:
-        borrows = any(bid.choice.usage.get(pair) for pair, _ in tree.borrowing_with(node, usage))
+        borrows = any(bid.choice.usage.get(pair) for pair, _ in tree.borrowed_with_extra_usage(node, usage))
         share = draft.shares.dominant_share(node, usage)
         return _Finalist(
             borrows, share, queue_sort_key(bid.need.workload), bid, tree.usage_above_guarantee(node, usage)

@@ -30,29 +30,29 @@ class QuotaNeed(NamedTuple):
     short: tuple[FlavorResource, ...]
     topology: TopologyQuestion | None = None
 
-    def policy_for(self, other: QuotaNode) -> str:
-        """The policy of the waiting Workload's queue towards the Workloads of `other`."""
+    def preemption_policy_toward(self, other: QuotaNode) -> str:
         own = other.name == self.queue.name
         return self.queue.within_cluster_queue if own else self.queue.reclaim_within_cohort
 
     def is_within_quota(self, tree: QuotaTree) -> bool:
         """Whether the queue would borrow none of the short pairs, with the request counted in."""
-        return not any(pair in self.short for pair, _ in tree.borrowing_with(self.queue.node, self.request))
+        return not any(
+            pair in self.short for pair, _ in tree.borrowed_with_extra_usage(self.queue.node, self.request)
+        )
 
-    def outranks(self, user: QuotaUser, policy: str) -> bool:
-        """Whether `policy` lets the waiting Workload preempt `user`."""
+    def may_preempt(self, user: QuotaUser, policy: str) -> bool:
         if policy == "LowerOrNewerEqualPriority" and user.priority == self.workload.priority:
-            return self.workload.queued_us < user.workload.queued_us
+            return self.workload.queue_order_time_us < user.workload.queue_order_time_us
         return policy == "Any" or (policy != "Never" and user.priority < self.workload.priority)
 
 
 def preemption_candidates(draft: QuotaDraft, need: QuotaNeed, queue: QuotaNode) -> list[QuotaUser]:
     """Return the Workloads of `queue` that use a short pair and that the policy lets it preempt, sorted."""
-    policy = need.policy_for(queue)
-    if policy == "Never" or draft.is_stopped(queue):
+    policy = need.preemption_policy_toward(queue)
+    if policy == "Never" or draft.is_queue_inactive(queue):
         return []
-    holders = draft.quota_users(queue, need.short)
-    return holders if policy == "Any" else [one for one in holders if need.outranks(one, policy)]
+    holders = draft.workloads_using_quota(queue, need.short)
+    return holders if policy == "Any" else [one for one in holders if need.may_preempt(one, policy)]
 
 
 def workload_fits(draft: QuotaDraft, need: QuotaNeed, victims: Victims, *, borrowing: bool = True) -> bool:
@@ -109,15 +109,14 @@ def borrowing_queues(tree: QuotaTree, need: QuotaNeed) -> Iterator[BorrowingQueu
 
 
 def may_preempt_while_borrowing(need: QuotaNeed, holder: QuotaUser) -> bool:
-    """Whether `borrowWithinCohort` lets a Workload that borrows preempt `holder`."""
     threshold = need.queue.max_priority_threshold
-    return need.outranks(holder, need.queue.borrow_within_cohort) and (
+    return need.may_preempt(holder, need.queue.borrow_within_cohort) and (
         threshold is None or holder.priority <= threshold
     )
 
 
-def classical_victims(draft: QuotaDraft, need: QuotaNeed) -> Victims:
-    """The victims of the first pass that succeeds; none if none does."""
+def victims_without_fair_sharing(draft: QuotaDraft, need: QuotaNeed) -> Victims:
+    """Return the Workloads that Kueue's classical preemption evicts for `need`; none if it fails."""
     tree, queue = draft.tree, need.queue
     others = list(borrowing_queues(tree, need)) if queue.reclaim_within_cohort != "Never" else []
     only_reclaims = queue.borrow_within_cohort == "Never"

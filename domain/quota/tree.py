@@ -45,7 +45,7 @@ class QuotaTree:
                 self._parent[spec.node] = QuotaNode("Cohort", above)
                 self._quotas.setdefault(QuotaNode("Cohort", above), {})
         self.nodes = tuple(sorted(self._quotas))
-        self._cycles = self._cut_cycles()
+        self._cycles = self._break_cohort_cycles()
         self._children: dict[QuotaNode, list[QuotaNode]] = {node: [] for node in self.nodes}
         for node, parent in sorted(self._parent.items()):
             self._children[parent].append(node)
@@ -61,7 +61,7 @@ class QuotaTree:
             yield node
             node = self._parent.get(node)
 
-    def _cut_cycles(self) -> dict[QuotaNode, tuple[str, ...]]:
+    def _break_cohort_cycles(self) -> dict[QuotaNode, tuple[str, ...]]:
         cycles: dict[QuotaNode, tuple[str, ...]] = {}
         for start in self.nodes:
             seen: dict[QuotaNode, int] = {}
@@ -119,11 +119,9 @@ class QuotaTree:
         return tuple(self._children[node])
 
     def path_to_root(self, node: QuotaNode) -> tuple[QuotaNode, ...]:
-        """`node` and its ancestors, the root last."""
         return self._path[node]
 
     def queues_under(self, node: QuotaNode) -> list[QuotaNode]:
-        """The ClusterQueues at or below `node`."""
         if node.kind == "ClusterQueue":
             return [node]
         return [queue for child in self._children[node] for queue in self.queues_under(child)]
@@ -150,7 +148,6 @@ class QuotaTree:
         return self._total[node].get(pair, 0)
 
     def unlendable_quota(self, node: QuotaNode, pair: FlavorResource) -> int:
-        """Return the quota that the lendingLimit of `node` does not let it lend."""
         return self._kept[node].get(pair, 0)
 
     def used(self, node: QuotaNode, pair: FlavorResource) -> int:
@@ -158,17 +155,15 @@ class QuotaTree:
         return self._used[node].get(pair, 0)
 
     def borrowed(self, node: QuotaNode, pair: FlavorResource) -> int:
-        """Return how much `node` uses beyond its subtree quota."""
         return max(0, self._used[node].get(pair, 0) - self._total[node].get(pair, 0))
 
     def borrows_any(self, node: QuotaNode, pairs: Iterable[FlavorResource]) -> bool:
         used, total = self._used[node], self._total[node]
         return any(used.get(pair, 0) > total.get(pair, 0) for pair in pairs)
 
-    def borrowing_with(
+    def borrowed_with_extra_usage(
         self, node: QuotaNode, more: Mapping[FlavorResource, int]
     ) -> list[tuple[FlavorResource, int]]:
-        """Return each pair of its quota that `node` would borrow with `more` usage, and how much."""
         used = self._used[node]
         return [
             (pair, over)
@@ -185,7 +180,7 @@ class QuotaTree:
             for pair, amount in more.items()
         }
 
-    def lent(self, node: QuotaNode, pair: FlavorResource) -> int:
+    def unused_quota_lent_out(self, node: QuotaNode, pair: FlavorResource) -> int:
         """The part of its own unused quota that it cannot get now without preemption.
 
         Kueue does not record who lends to whom. So this is not a split of what others have borrowed.
@@ -216,21 +211,21 @@ class QuotaTree:
                 most = min(most, self.subtree_quota(one, pair) + limit)
         return most
 
-    def binding_limit(self, node: QuotaNode, pair: FlavorResource, *, idle: bool = False) -> BindingLimit:
+    def tightest_limit(self, node: QuotaNode, pair: FlavorResource, *, idle: bool = False) -> BindingLimit:
         """The limit that bounds `free`, or with `idle` bounds `potential_available`.
 
         Of equal ones it is the nearest.
         """
         *below, root = self._path[node]
-        found = BindingLimit(root, "nominalQuota", self.subtree_quota(root, pair))
-        available = found.amount - (0 if idle else self.used(root, pair))
+        tightest = BindingLimit(root, "nominalQuota", self.subtree_quota(root, pair))
+        available = tightest.amount - (0 if idle else self.used(root, pair))
         for one in reversed(below):
             used, kept = 0 if idle else self.used(one, pair), self.unlendable_quota(one, pair)
             available += max(0, kept - used)
             limit = self.quota(one, pair).borrowing_limit
             if limit is not None and (allowed := self.subtree_quota(one, pair) + limit - used) <= available:
-                available, found = allowed, BindingLimit(one, "borrowingLimit", limit)
-        return found
+                available, tightest = allowed, BindingLimit(one, "borrowingLimit", limit)
+        return tightest
 
     def borrowing_level(self, node: QuotaNode, pair: FlavorResource, amount: int) -> tuple[int, bool]:
         """The height of the first node with `amount` left of its total, and whether it has a parent.
@@ -265,7 +260,7 @@ class QuotaTree:
                 self.add_usage(queue, held.usage)
 
     def remove(self, workload: KueueWorkload) -> None:
-        """Undo `add`."""
+        """Stop counting the reservation of `workload`."""
         if held := workload.reservation:
             queue = QuotaNode("ClusterQueue", held.cluster_queue)
             if workload.key in self._holders.get(queue, ()):
@@ -273,7 +268,6 @@ class QuotaTree:
                 self.add_usage(queue, held.usage, -1)
 
     def add_usage(self, queue: QuotaNode, usage: Mapping[FlavorResource, int], sign: int = 1) -> None:
-        """Add `usage` to `queue`, or with `sign` -1 take it off."""
         for pair, amount in usage.items():
             change = sign * amount
             for node in self._path[queue]:
@@ -307,7 +301,10 @@ class QuotaTree:
 
 
 class DominantShare(NamedTuple):
-    """Shares compare as tuples: a borrower of weight 0 is above all others, and its `value` is unweighted."""
+    """A queue's or cohort's share under fair sharing, which compares as a tuple.
+
+    A borrower of weight 0 is above all others, and its `value` is unweighted.
+    """
 
     weightless: bool
     value: int
@@ -331,7 +328,7 @@ class FairShares:
         if (parent := tree.parent(node)) is None:
             return NO_SHARE
         borrowed: dict[str, int] = {}
-        for pair, over in tree.borrowing_with(node, more or {}):
+        for pair, over in tree.borrowed_with_extra_usage(node, more or {}):
             borrowed[pair.resource] = borrowed.get(pair.resource, 0) + over
         lendable = self._lendable_quota(parent)
         weight = tree.weight(node)

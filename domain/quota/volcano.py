@@ -34,39 +34,39 @@ def uses_capacity_plugin(tree: GangQueues) -> bool:
     return any(each.quota or each.parent not in (None, ROOT) for each in tree.queues.values())
 
 
-def volcano_overruns(tree: GangQueues, gang: QueuedGang) -> list[QuotaOverrun]:
+def exceeded_volcano_limits(tree: GangQueues, gang: QueuedGang) -> list[QuotaOverrun]:
     """Return the ceilings that bar `gang` from its queue, or else bar its Pods from the nodes.
 
-    The size of the cluster is left to `cluster_overruns`.
+    The size of the cluster is left to `exceeded_cluster_capacity`.
     """
     chain = tree.path_to_root(gang.queue)
-    asked, held = (gang.minimum, _enqueued_amounts) if gang.phase == PENDING else (gang.step, None)
-    found: dict[tuple[str, str], QuotaOverrun] = {}
+    asked, held = (gang.minimum, _amounts_counted_at_enqueue) if gang.phase == PENDING else (gang.step, None)
+    overruns: dict[tuple[str, str], QuotaOverrun] = {}
     for queue in chain if uses_capacity_plugin(tree) else chain[:1]:
         for rule, limits in (
             (CAPABILITY, queue.limit),
             (GUARANTEES, _capacity_after_guarantees(tree, queue)),
         ):
-            for each in tree.find_overruns(queue, rule, limits, asked, held):
-                known = found.setdefault((queue.name, each.resource), each)
-                found[queue.name, each.resource] = min(known, each, key=lambda one: one.limit)
-    return list(found.values())
+            for each in tree.find_exceeded_limits(queue, rule, limits, asked, held):
+                known = overruns.setdefault((queue.name, each.resource), each)
+                overruns[queue.name, each.resource] = min(known, each, key=lambda one: one.limit)
+    return list(overruns.values())
 
 
-def capability_overruns(tree: GangQueues, gang: QueuedGang) -> list[QuotaOverrun]:
+def exceeded_capabilities(tree: GangQueues, gang: QueuedGang) -> list[QuotaOverrun]:
     """Each `capability` that `gang` exceeds, also where the guarantees leave even less."""
-    return volcano_overruns(replace(tree, cluster=None), gang)
+    return exceeded_volcano_limits(replace(tree, cluster=None), gang)
 
 
-def cluster_overruns(tree: GangQueues, gang: QueuedGang) -> Iterator[QuotaOverrun]:
+def exceeded_cluster_capacity(tree: GangQueues, gang: QueuedGang) -> Iterator[QuotaOverrun]:
     """Yield where all nodes together are too small for `gang` and the other gangs of its queue.
 
     A queue's `realCapability` is at most the size of the cluster, and Volcano calls this a quota, too.
     """
     if gang.phase == PENDING and tree.cluster is not None:
         limits = {name: tree.cluster.get(name, 0) for name in gang.minimum}
-        yield from tree.find_overruns(
-            tree.queues[gang.queue], CLUSTER, limits, gang.minimum, _enqueued_amounts
+        yield from tree.find_exceeded_limits(
+            tree.queues[gang.queue], CLUSTER, limits, gang.minimum, _amounts_counted_at_enqueue
         )
 
 
@@ -78,15 +78,14 @@ def assume_enqueued(tree: GangQueues, gang: QueuedGang) -> tuple[GangQueues, Que
     return replace(tree, gangs={**tree.gangs, gang.uid: gang}), gang
 
 
-def share_overruns(tree: GangQueues, gang: QueuedGang) -> Iterator[QuotaOverrun]:
-    """Yield where the Pods of `gang` would exceed their queue's share by weight."""
+def exceeded_weighted_shares(tree: GangQueues, gang: QueuedGang) -> Iterator[QuotaOverrun]:
     if gang.phase != PENDING and not uses_capacity_plugin(tree):
         limits = {name: proportion_shares(tree, name).get(gang.queue) for name in gang.step}
         known = {name: amount for name, amount in limits.items() if amount is not None}
-        yield from tree.find_overruns(tree.queues[gang.queue], SHARE, known, gang.step)
+        yield from tree.find_exceeded_limits(tree.queues[gang.queue], SHARE, known, gang.step)
 
 
-def overcommit_overruns(tree: GangQueues, gang: QueuedGang) -> Iterator[QuotaOverrun]:
+def exceeded_overcommit_limits(tree: GangQueues, gang: QueuedGang) -> Iterator[QuotaOverrun]:
     """Yield where the plugin `overcommit` refuses `gang` only because of enqueued, unplaced gangs."""
     inside = (each for each in tree.gangs.values() if each.allocated or each.phase != PENDING)
     gangs = sorted(inside, key=lambda each: (each.since, each.job, each.uid))
@@ -96,7 +95,10 @@ def overcommit_overruns(tree: GangQueues, gang: QueuedGang) -> Iterator[QuotaOve
         holders = tuple(
             (each, amount)
             for each in gangs
-            if (amount := _enqueued_amounts(each).get(resource, 0) - each.allocated.get(resource, 0)) > 0
+            if (
+                amount := _amounts_counted_at_enqueue(each).get(resource, 0) - each.allocated.get(resource, 0)
+            )
+            > 0
         )
         used = on_nodes + sum(amount for _, amount in holders)
         if asked and on_nodes + asked <= limit < used + asked:
@@ -111,13 +113,14 @@ def queues_over_share(tree: GangQueues, gang: QueuedGang, resource: str) -> Iter
     if uses_capacity_plugin(tree):
         share = {name: each.quota[resource] for name, each in tree.queues.items() if resource in each.quota}
     used = {
-        name: tree.totals[name].allocated.get(resource, 0) if name in tree.totals else 0 for name in share
+        name: tree.totals_by_queue[name].allocated.get(resource, 0) if name in tree.totals_by_queue else 0
+        for name in share
     }
     if used.get(gang.queue, 0) + gang.minimum[resource] <= share.get(gang.queue, 0):
         yield from ((name, used[name], share[name]) for name in sorted(share) if used[name] > share[name])
 
 
-def queue_ceiling(tree: GangQueues, queue: GangQueue) -> dict[str, int]:
+def max_resources_of_queue(tree: GangQueues, queue: GangQueue) -> dict[str, int]:
     """The most that `queue` can have, for the resources of which that is less than the cluster has."""
     left = _capacity_after_guarantees(tree, queue)
     return {**left, **{name: min(most, left.get(name, most)) for name, most in queue.limit.items()}}
@@ -133,13 +136,13 @@ def proportion_shares(
     """
     if tree.cluster is None or resource not in tree.cluster:
         return {}
-    queues = [tree.queues[name] for name in tree.totals]
+    queues = [tree.queues[name] for name in tree.totals_by_queue]
     most = {}
     for queue in queues:
-        wanted = sum(each.get(resource, 0) for each in tree.totals[queue.name]) + (more or {}).get(
+        wanted = sum(each.get(resource, 0) for each in tree.totals_by_queue[queue.name]) + (more or {}).get(
             queue.name, 0
         )
-        most[queue.name] = min(wanted, queue_ceiling(tree, queue).get(resource, wanted))
+        most[queue.name] = min(wanted, max_resources_of_queue(tree, queue).get(resource, wanted))
     deserved = dict.fromkeys(most, 0)  # in thousandths, so that rounding loses no whole unit
     while queues and (remaining := tree.cluster[resource] * 1000 - sum(deserved.values())) > 0:
         weights = sum(each.weight for each in queues)
@@ -155,7 +158,7 @@ def _capacity_after_guarantees(tree: GangQueues, queue: GangQueue) -> dict[str, 
     chain = tree.path_to_root(queue.name)
     if tree.cluster is None or queue.name == ROOT or chain[-1].parent in tree.queues:
         return {}
-    above = queue_ceiling(tree, chain[1]) if chain[1:] and chain[1].name != ROOT else {}
+    above = max_resources_of_queue(tree, chain[1]) if chain[1:] and chain[1].name != ROOT else {}
     siblings = (each for each in tree.queues.values() if (each.parent or ROOT) == (queue.parent or ROOT))
     promised = sum_by_resource(each.guarantee for each in siblings if each.name != ROOT)
     return {
@@ -165,7 +168,7 @@ def _capacity_after_guarantees(tree: GangQueues, queue: GangQueue) -> dict[str, 
     }
 
 
-def _enqueued_amounts(gang: QueuedGang) -> ByResource:
+def _amounts_counted_at_enqueue(gang: QueuedGang) -> ByResource:
     """Return the amounts that Volcano's enqueue counts for `gang`: its minimum once it is in, never more.
 
     It leaves out Pods with scheduling gates.

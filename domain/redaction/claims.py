@@ -17,7 +17,7 @@ from ganger.domain.devices.resource_claims import (
     ENTRY_ANNOTATION,
     EXTENDED_RESOURCE_ANNOTATION,
 )
-from ganger.domain.kube.gpu_names import is_named_for_gpus
+from ganger.domain.kube.gpu_names import is_gpu_device_class_name
 from ganger.domain.kube.kinds import DEVICE_CLASS
 from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATIONS
 from ganger.domain.log import events as ev
@@ -83,7 +83,7 @@ _CLASS_RESOURCE: Final = re.compile(rb'"(%b[^"]+)"' % re.escape(CLASS_RESOURCE_P
 _SHARE: Final = re.compile(r'"shareID":"([^"]+)"')
 
 
-def selector_words(payload: ev.Payload) -> Iterator[str]:
+def words_in_device_selectors(payload: ev.Payload) -> Iterator[str]:
     """The words of the selectors in `payload`, and the resources in it that select a DeviceClass."""
     if isinstance(payload, ev.Added | ev.Updated | ev.PodAdded) and payload.object is not msgspec.UNSET:
         yield from map(bytes.decode, _CLASS_RESOURCE.findall(bytes(payload.object)))
@@ -91,15 +91,15 @@ def selector_words(payload: ev.Payload) -> Iterator[str]:
             yield from re.findall(r"\w+", msgspec.json.decode(expression))
 
 
-def gpu_classes(payload: ev.Payload) -> list[str]:
+def gpu_device_class_names(payload: ev.Payload) -> list[str]:
     """Return the name of the DeviceClass in `payload`, if that name shows that it is for GPUs."""
     if isinstance(payload, ev.Added | ev.Updated) and ev.kind_of(payload) == DEVICE_CLASS.name:
-        return [payload.key] if is_named_for_gpus(payload.key) else []
+        return [payload.key] if is_gpu_device_class_name(payload.key) else []
     return []
 
 
-def derived_names(payload: ev.Payload) -> list[str]:
-    """The names and uids that a decision has computed from other names."""
+def scheduler_generated_names(payload: ev.Payload) -> list[str]:
+    """Return the claim names, uids and share IDs in `payload` that were computed from other names."""
     match payload:
         case ev.ResourceClaimAdded():
             metadata = msgspec.json.decode(payload.object)["metadata"]

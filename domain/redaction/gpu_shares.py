@@ -19,7 +19,7 @@ _PRODUCT: Final = re.compile(rf"(.*?)((?:-MIG-{_PROFILE})?(?:-SHARED)?)", re.DOT
 _ATTRIBUTES: Final = {"profile": re.compile(_PROFILE), "type": re.compile("gpu|mig")}
 
 
-def is_gpu_key(key: str) -> bool:
+def is_gpu_label_key(key: str) -> bool:
     """Whether `key` is that of a label or an annotation which states a GPU model or a share."""
     return key in _KEYS or (key.startswith("nvidia.com/mig-") and _MIG_LABEL.fullmatch(key) is not None)
 
@@ -32,8 +32,7 @@ def redact_gpu_value(key: str, value: str, pseudonym: Callable[[str], str]) -> s
     return value if key != fractions.GROUP_LABEL and _SHARE.fullmatch(value) else pseudonym(value)
 
 
-def is_share_attribute(attribute: str, value: object) -> bool:
-    """Whether this attribute of a device states which part of a card the device is."""
+def is_gpu_partition_attribute(attribute: str, value: object) -> bool:
     form = _ATTRIBUTES.get(attribute.rpartition("/")[2])
     if form is None or not isinstance(value, dict) or list(value) != ["string"]:
         return False

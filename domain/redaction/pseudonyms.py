@@ -38,7 +38,6 @@ class PieceCollector(Pseudonyms):
         self.pieces: dict[str, None] = {}
 
     def pseudonymize(self, text: str) -> str:
-        """Collect the pieces of `text`, and return it unchanged."""
         self.pieces.update(dict.fromkeys(_PIECE.findall(text)))
         return text
 
@@ -54,19 +53,19 @@ def assign_pseudonyms(codes: Mapping[str, str], pieces: Iterable[str]) -> dict[s
     A pseudonym is `x` with decimal digits, compared like the digits of a fraction between 0 and 1. There is
     always a fraction between two others, so existing pseudonyms never change.
     """
-    known = sorted(codes)
+    coded_pieces = sorted(codes)
     gaps: dict[int, list[str]] = {}
     for piece in sorted(set(pieces) - codes.keys()):
-        gaps.setdefault(bisect_left(known, piece), []).append(piece)
+        gaps.setdefault(bisect_left(coded_pieces, piece), []).append(piece)
     extended = dict(codes)
     for gap, new in gaps.items():
-        low = codes[known[gap - 1]].removeprefix(_PREFIX) if gap else ""
-        high = codes[known[gap]].removeprefix(_PREFIX) if gap < len(known) else None
-        extended.update(zip(new, _codes_between(low, high, len(new)), strict=True))
+        low = codes[coded_pieces[gap - 1]].removeprefix(_PREFIX) if gap else ""
+        high = codes[coded_pieces[gap]].removeprefix(_PREFIX) if gap < len(coded_pieces) else None
+        extended.update(zip(new, _pseudonyms_sorting_between(low, high, len(new)), strict=True))
     return extended
 
 
-def _codes_between(low: str, high: str | None, count: int) -> list[str]:
+def _pseudonyms_sorting_between(low: str, high: str | None, count: int) -> list[str]:
     """`count` codes between two others, evenly distributed and as short as possible."""
     width = max(1, len(low), len(high or ""))
     while True:

@@ -30,7 +30,7 @@ _COPIED_ENTITY_FIELDS: Final = (
 
 
 def can_be_rebuilt(saved: State, carried: Iterable[ev.Event]) -> bool:
-    """Whether `rebuild_redacted_state` without pseudonyms is `saved`.
+    """Return whether folding the `carried` events again, without pseudonyms, gives the `saved` State.
 
     The condition PodScheduled may differ: ganger derives some of them from objects that are gone.
     """
@@ -38,7 +38,7 @@ def can_be_rebuilt(saved: State, carried: Iterable[ev.Event]) -> bool:
         state = rebuild_redacted_state(saved, carried, lambda payload: payload)
     except CorruptLog:
         return False
-    for old, new in _pair_records(saved.pods, state.pods):
+    for old, new in _pair_saved_with_rebuilt(saved.pods, state.pods):
         new.condition = old.condition
     return encode_state(state) == encode_state(saved)
 
@@ -46,12 +46,12 @@ def can_be_rebuilt(saved: State, carried: Iterable[ev.Event]) -> bool:
 def rebuild_redacted_state(
     saved: State, carried: Iterable[ev.Event], redacted: Callable[[ev.Payload], ev.Payload]
 ) -> State:
-    """`saved` as if all its events were `redacted`. Raises CorruptLog if `carried` are too few."""
+    """Rebuild `saved` from its `carried` events, each `redacted`. Raises CorruptLog if they are too few."""
     state = State()
     state.other_objects = {kind: {} for kind in saved.other_objects}
     state.read_objects = {kind: {} for kind in saved.read_objects}
     present = (event for event in carried if _is_about_existing_object(saved, event))
-    last = (ev.Event(saved.position, saved.at, each) for each in uncarried_payloads(saved))
+    last = (ev.Event(saved.position, saved.at, each) for each in payloads_missing_from_record(saved))
     for event in chain(present, last):
         state.position = event.position - 1
         fold(state, [ev.Event(event.position, event.at, redacted(event.payload))])
@@ -62,8 +62,7 @@ def rebuild_redacted_state(
     return copy_state(state)  # which derives the indexes again
 
 
-def uncarried_payloads(saved: State) -> Iterator[ev.Payload]:
-    """Facts in `saved` whose events a record may not carry."""
+def payloads_missing_from_record(saved: State) -> Iterator[ev.Payload]:
     for kind, namespace in sorted(saved.listed):
         yield ev.KindListed(kind=kind, namespace=namespace)
     for pod in saved.pods.values():
@@ -73,7 +72,6 @@ def uncarried_payloads(saved: State) -> Iterator[ev.Payload]:
 
 
 def _is_about_existing_object(saved: State, event: ev.Event) -> bool:
-    """Whether `event` is about the cluster or an object of `saved`, and not one that is gone."""
     record: Pod | Group | ReadObject | None
     match event.payload:
         case ev.PodAdded(key=key) | ev.PodUpdated(key=key) | ev.PodPlaced(pod=key) | ev.PodNominated(pod=key):
@@ -91,19 +89,21 @@ def _is_about_existing_object(saved: State, event: ev.Event) -> bool:
 def _copy_positions_and_times(saved: State, state: State) -> None:
     state.position, state.at = saved.position, saved.at
     state.queue.last_changes[:] = saved.queue.last_changes
-    for old, new in _pair_records(saved.pods, state.pods):
+    for old, new in _pair_saved_with_rebuilt(saved.pods, state.pods):
         new.phase, new.started_us, new.revision = old.phase, old.started_us, old.revision
         new.wait = old.wait
         if new.spec.deadline_s != old.spec.deadline_s:  # a snapshot before version 16 has none
             new.spec = msgspec.structs.replace(new.spec, deadline_s=old.spec.deadline_s, ends=old.spec.ends)
-    for entity, again in _pair_records(saved.queue.entities, state.queue.entities):
+    for entity, again in _pair_saved_with_rebuilt(saved.queue.entities, state.queue.entities):
         for field in _COPIED_ENTITY_FIELDS:
             setattr(again, field, getattr(entity, field))
-    since = [absence for absence, _ in _pair_records(saved.absent, state.absent)]
+    since = [absence for absence, _ in _pair_saved_with_rebuilt(saved.absent, state.absent)]
     state.absent = dict(zip(sorted(state.absent), since, strict=True))
 
 
-def _pair_records(old: Mapping[str, _Record], new: Mapping[str, _Record]) -> list[tuple[_Record, _Record]]:
+def _pair_saved_with_rebuilt(
+    old: Mapping[str, _Record], new: Mapping[str, _Record]
+) -> list[tuple[_Record, _Record]]:
     """Each saved record with the rebuilt one. Pseudonyms have the order of the names."""
     if len(old) != len(new):
         raise CorruptLog("the carried events do not lead to the saved state")

@@ -16,7 +16,7 @@ from ganger.domain.admission.groups import PROTECTION_FINALIZER
 from ganger.domain.admission.priority import SYSTEM_CLASSES
 from ganger.domain.devices.device_objects import CLASS_RESOURCE_PREFIX
 from ganger.domain.devices.resource_slices import NOT_UNDERSTOOD
-from ganger.domain.gpus.fractions import RESERVES_CARD, is_reservation_pod
+from ganger.domain.gpus.fractions import RESERVES_CARD, has_kai_reservation_marks
 from ganger.domain.kube.alpha_groups import ALPHA_VERSIONS, VERSION_ANNOTATION
 from ganger.domain.kube.kinds import DEVICE_CLASS, DEVICE_KINDS, POD
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
@@ -26,7 +26,7 @@ from ganger.domain.redaction import claims, gpu_shares
 from ganger.domain.redaction.pseudonyms import Pseudonyms
 from ganger.domain.state.gpu.minimum import INDEX_LABELS, POD_NAME_LABELS, TASK_LABEL
 from ganger.domain.state.stored_manifests import INFER_GANG, RUN_SECONDS, SYSTEM_ANNOTATION
-from ganger.domain.volumes.facts import volume_needs
+from ganger.domain.volumes.facts import parse_pod_volumes
 
 _Findings = TypeVar("_Findings", ev.GroupAttempted, ev.Advised)
 
@@ -180,8 +180,9 @@ class Redactor:
     """Replaces names in facts by pseudonyms.
 
     `numeric` are the keys of labels that are compared as numbers somewhere. Their whole numbers are amounts,
-    and remain. `selected` are the `selector_words` of the log. What they name remains. `gpu_classes` are
-    the DeviceClasses that are for GPUs by their names. Their pseudonyms are added to `gpuResources`.
+    and remain. `selected` are the `words_in_device_selectors` of the log. What they name remains.
+    `gpu_classes` are the DeviceClasses that are for GPUs by their names. Their pseudonyms are added to
+    `gpuResources`.
     """
 
     def __init__(
@@ -283,10 +284,14 @@ class Redactor:
         body = canonical_json({"metadata": {"name": name, "namespace": namespace}})
         return {**named, "about": (), "object": msgspec.Raw(body)}
 
-    def adopt_derived_names(self, recorded: ev.Payload, decided: ev.Payload) -> None:
-        """Let the names that `decided` has computed from pseudonyms stand for those in `recorded`."""
+    def adopt_generated_pseudonyms(self, recorded: ev.Payload, decided: ev.Payload) -> None:
+        """Use the names that the `decided` event generated as the pseudonyms of those in `recorded`."""
         self._names.add_overrides(
-            zip(claims.derived_names(recorded), claims.derived_names(decided), strict=False)
+            zip(
+                claims.scheduler_generated_names(recorded),
+                claims.scheduler_generated_names(decided),
+                strict=False,
+            )
         )
 
     def name(self, text: str) -> str:
@@ -294,7 +299,6 @@ class Redactor:
         return self._names.pseudonymize(text)
 
     def redact_subject(self, subject: str) -> str:
-        """The subject `Kind/namespace/name` with pseudonyms."""
         kind, _, key = subject.partition("/")
         return f"{kind}/{self._redact_object_key(kind, key)}"
 
@@ -358,7 +362,7 @@ class Redactor:
         return msgspec.structs.replace(
             self._redact_attempt(advice),
             binding=None if advice.binding is None else self._redact_pod_and_node(advice.binding),
-            not_judged=tuple(map(_redact_unless_word, advice.not_judged)),
+            not_judged=tuple(map(_redact_unless_api_word, advice.not_judged)),
             places=tuple(map(self._redact_pod_and_node, advice.places)),
             uid=self.name(advice.uid) if advice.uid else "",
         )
@@ -419,8 +423,7 @@ class Redactor:
         return msgspec.Raw(canonical_json(redacted))
 
     def redact_label_key(self, key: str) -> str:
-        """The pseudonym of a key of labels, taints or finalizers, unless it is well known."""
-        return key if key in _WELL_KNOWN_KEYS or gpu_shares.is_gpu_key(key) else self.name(key)
+        return key if key in _WELL_KNOWN_KEYS or gpu_shares.is_gpu_label_key(key) else self.name(key)
 
     def _redact_fields(self, fields: Mapping[str, Any]) -> dict[str, Any]:
         return {
@@ -430,7 +433,6 @@ class Redactor:
         }
 
     def _redact_field(self, field: str, value: Any) -> Any:
-        """The redacted `value` of `field`, which can have any JSON type."""
         if isinstance(value, dict):
             return self._redact_mapping(field, value)
         if isinstance(value, list):
@@ -441,7 +443,9 @@ class Redactor:
             if field == "names":
                 return [self._redact_image(each) for each in value]
             if field == "volumes":
-                value = [each for each in value if isinstance(each, dict) and volume_needs({field: [each]})]
+                value = [
+                    each for each in value if isinstance(each, dict) and parse_pod_volumes({field: [each]})
+                ]
             return [
                 self._redact_field(field if field in claims.PRESERVED_VOLUME_FIELDS else "", each)
                 for each in value
@@ -502,7 +506,7 @@ class Redactor:
         is_amount = key in self._numeric or key in INDEX_LABELS
         if is_amount and _is_number(value):
             return value
-        if gpu_shares.is_gpu_key(key):
+        if gpu_shares.is_gpu_label_key(key):
             return gpu_shares.redact_gpu_value(key, value, self.name)
         return self.name(value)
 
@@ -542,12 +546,13 @@ class _DeviceRedactor(Redactor):
                 return super()._redact_field(field, value)
 
     def _redact_attribute(self, name: str, value: Any) -> Any:
-        stays = (isinstance(value, dict) and "version" in value) or gpu_shares.is_share_attribute(name, value)
+        stays = (isinstance(value, dict) and "version" in value) or gpu_shares.is_gpu_partition_attribute(
+            name, value
+        )
         return value if stays or name.rpartition("/")[2] in self._selected else self._redact_field("", value)
 
 
 def numerically_compared_keys(payload: ev.Payload) -> dict[str, None]:
-    """The keys of labels and taints that the object in `payload` compares as numbers."""
     keys: dict[str, None] = {}
 
     def collect_keys(value: Any) -> None:
@@ -569,14 +574,13 @@ def numerically_compared_keys(payload: ev.Payload) -> dict[str, None]:
 
 
 def redact_messages(payload: ev.Payload) -> ev.Payload:
-    """`payload` with `REDACTED` for texts that give a reason."""
     replace = msgspec.structs.replace
     match payload:
         case ev.PodEvicted() | ev.BindingFailed():
             return replace(payload, message=REDACTED)
         case ev.VerdictObserved():
             words = {
-                name: _redact_unless_word(getattr(payload, name))
+                name: _redact_unless_api_word(getattr(payload, name))
                 for name in ("condition", "reason", "status")
             }
             return replace(payload, message=_redact_if_set(payload.message), **words)
@@ -584,13 +588,15 @@ def redact_messages(payload: ev.Payload) -> ev.Payload:
             return replace(
                 payload,
                 lacks=tuple(map(_redact_if_set, payload.lacks)),
-                source=_redact_unless_word(payload.source),
+                source=_redact_unless_api_word(payload.source),
             )
         case ev.NotUnderstood():
-            return replace(payload, error=REDACTED, kind=_redact_unless_word(payload.kind))
+            return replace(payload, error=REDACTED, kind=_redact_unless_api_word(payload.kind))
         case ev.NodeRefused():
             return replace(
-                payload, message=_redact_if_set(payload.message), reason=_redact_unless_word(payload.reason)
+                payload,
+                message=_redact_if_set(payload.message),
+                reason=_redact_unless_api_word(payload.reason),
             )
         case ev.PodStuck() | ev.PreemptionPaused() | ev.HoldPaused():
             return payload
@@ -643,10 +649,10 @@ def redact_messages(payload: ev.Payload) -> ev.Payload:
 def _is_gpu_reservation_pod(metadata: Mapping[str, Any]) -> bool:
     """Whether the Pod reserves a card. Only its name shows that, and the name gets a pseudonym."""
     key = f"{metadata.get('namespace')}/{metadata['name']}"
-    return is_reservation_pod(key, (metadata.get("labels") or {}).items())
+    return has_kai_reservation_marks(key, (metadata.get("labels") or {}).items())
 
 
-def _redact_unless_word(text: str) -> str:
+def _redact_unless_api_word(text: str) -> str:
     """Preserve a word of an API, such as the reason of a condition. Any other text may be a name."""
     return text if _WORDS.fullmatch(text) else _redact_if_set(text)
 

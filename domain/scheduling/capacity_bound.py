@@ -18,9 +18,9 @@ from ganger.domain.scheduling.gpu.reservation import ReservationPurpose, apply_r
 from ganger.domain.scheduling.gpu.reservations import reservations_blocking
 from ganger.domain.scheduling.gpu.whole_gangs import evictable_units
 from ganger.domain.scheduling.nominated_nodes import blocking_nominated_pods
-from ganger.domain.scheduling.reprieve import remove_units
+from ganger.domain.scheduling.reprieve import remove_victims_from_usage
 from ganger.domain.scheduling.victims import units_below_priority
-from ganger.domain.state.refused import Demand
+from ganger.domain.state.refused_entities import Demand
 from ganger.domain.state.state import State
 
 _MAX_PODS_PER_NODE: Final = 2**31
@@ -29,7 +29,7 @@ _NO_ENTITY: Final = ""
 
 
 class CapacityBound:
-    """The bound for one State. It caches its counts, so a new bound is needed once capacity is freed.
+    """An upper bound on the Pods that fit after preemption. It caches, so make a new one once Pods end.
 
     With the time `now`, capacity that is nominated or reserved counts as used. The bound is then too low for
     an entity that has such capacity itself, unless the entity is `holder` and its only reservation is a hold.
@@ -51,7 +51,7 @@ class CapacityBound:
         columns = self._usage_after_preemption(demand).columns
         places = [(self.max_pods_by_node(shape, demand), count) for shape, count in demand.counts]
         if avoided:
-            places = [(by_node * ~columns.mask(avoided), count) for by_node, count in places]
+            places = [(by_node * ~columns.mask_of_names(avoided), count) for by_node, count in places]
         if demand.topology_key is None:
             return sum(min(count, int(by_node.sum())) for by_node, count in places) >= demand.needed
         domains = columns.domains(demand.topology_key)
@@ -64,30 +64,31 @@ class CapacityBound:
         return int(self.max_pods_by_node(shape, demand).sum())
 
     def max_pods_by_node(self, shape: PodShape, demand: Demand) -> Numbers:
-        """The bound for each of the N nodes: shape (N,)."""
         key = shape, demand.scheduler, demand.priority
         counts = self._counts.get(key)
         if counts is None:
             usage, devices = self._usage_after_preemption(demand), self._state.devices
             if devices.classes:
                 shape = replace(
-                    shape, from_devices=tuple(n for n, _ in shape.requests if devices.class_for_resource(n))
+                    shape,
+                    from_devices=tuple(
+                        n for n, _ in shape.requests if devices.class_for_extended_resource(n)
+                    ),
                 )
             capacity = usage.count_fitting_pods(shape, slice(None), _MAX_PODS_PER_NODE)
             counts = self._counts[key] = capacity * node_eligibility(usage, shape).allowed
         return counts
 
     def _usage_after_preemption(self, demand: Demand) -> NodeUsage:
-        """The node usage without all Pods that an entity with `demand` may evict."""
         state, priority = self._state, demand.priority
         usage = self._usages.get((demand.scheduler, priority))
         if usage is None:
             usage = state.nodes.usage_for_cycle(state.profile_of(demand.scheduler))
             self._usages[demand.scheduler, priority] = usage
             if self._now is None:
-                remove_units(state, usage, units_below_priority(state, priority), rules=False)
+                remove_victims_from_usage(state, usage, units_below_priority(state, priority), rules=False)
             else:
-                remove_units(
+                remove_victims_from_usage(
                     state, usage, evictable_units(state, self._holder, priority, self._now), rules=False
                 )
                 for pod in blocking_nominated_pods(state, priority, ()):

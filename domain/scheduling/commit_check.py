@@ -31,7 +31,7 @@ def is_still_valid(decision: "Decision", event: ev.Event, state: State) -> bool:
         return False
     match event.payload:
         case ev.PodAdded() as added:
-            joins = _is_bound_member(decision, added.group, added.node) or _may_join_tree(
+            joins = _is_bound_member(decision, added.group, added.node) or _bound_pod_may_join_tree(
                 decision, added, state
             )
             return added.node not in decision.nodes and not joins
@@ -108,9 +108,8 @@ def _is_bound_member(decision: "Decision", group: str | None, node: str | None) 
     return group is not None and node is not None and f"PodGroup/{group}" in decision.groups
 
 
-def _may_join_tree(decision: "Decision", added: ev.PodAdded, state: State) -> bool:
-    """Whether a Pod on a node is, or may be, in a new group of the decision's tree: it can decide the domain
-    of the groups above it."""
+def _bound_pod_may_join_tree(decision: "Decision", added: ev.PodAdded, state: State) -> bool:
+    """Whether a bound Pod may be in a new group of the decision's tree, and so decide its domain."""
     if added.group is None or added.node is None or not decision.attempt.entity.startswith(f"{COMPOSITE}/"):
         return False
     root = state.chain_to_root(added.group).root

@@ -45,13 +45,13 @@ from ganger.domain.scheduling.group_to_try import GroupToTry, sorted_pending_pod
 from ganger.domain.scheduling.group_tree import (
     GroupOutcome,
     GroupStatus,
-    forget_assumed,
     schedule_tree,
     tree_error_outcome,
+    unassume_placed_pods,
 )
 from ganger.domain.scheduling.homogeneity import Fault, TreeRule, find_tree_fault
-from ganger.domain.scheduling.nominated_nodes import nominated_row, nomination_changes
-from ganger.domain.scheduling.pod_rules import pod_rules_apply, pods_with_shapes
+from ganger.domain.scheduling.nominated_nodes import nominated_row_if_fits, nomination_changes
+from ganger.domain.scheduling.pod_rules import inter_pod_rules_apply, pods_with_shapes
 from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.scheduling.policy import Policy, PreemptionResult, Rerun
 from ganger.domain.scheduling.preemption import preempt_for_group, preempt_for_pod
@@ -86,12 +86,12 @@ def decide_for(state: State, entity: Entity, now: int) -> Decision:
     # 1. Try to place the pending Pods. If they do not fit, look for victims.
     tree = None if entity.is_pod else state.tree_of(entity)
     if tree is None:
-        waiting = list(state.pending_of(entity))
+        waiting = list(state.pending_pods_of(entity))
         try_by = partial(_try_pod, entity=entity, now=now)
     else:
         waiting = [pod for leaf in tree.leaves() for pod in sorted_pending_pods(state, leaf)]
         try_by = partial(_try_tree, entity=entity, tree=tree, waiting=waiting, now=now)
-    result = _try_with_preferences(policy_of(state), entity, try_by)
+    result = _try_with_placement_preferences(policy_of(state), entity, try_by)
     # 2. Turn the findings into events. In a real cluster, a placed Pod is only assumed: it is bound later.
     attempt = _attempt_event(state, entity, now, result)
     evictions = tuple(_eviction_events(state, entity, waiting[0], result, now))
@@ -101,7 +101,7 @@ def decide_for(state: State, entity: Entity, now: int) -> Decision:
         )
         for pod, node in result.bindings
     ]
-    claims = [_with_creation_time(event, now) for event in result.claims]
+    claims = [_with_claim_creation_time(event, now) for event in result.claims]
     nominations = _nomination_events(state, entity, waiting, result)
     # 3. Record which Pods, groups and nodes the decision relies on, for `commit_check`.
     nodes = {node for _, node in result.bindings}
@@ -115,9 +115,9 @@ def decide_for(state: State, entity: Entity, now: int) -> Decision:
         groups=frozenset(finding.group for finding in result.groups),
         nodes=frozenset(nodes),
         victims=frozenset(eviction.pod for eviction in evictions),
-        cause=state.queue.wake_position(entity),
-        domain_nodes=frozenset() if tree is None else frozenset(_nodes_fixing_domain(state, tree)),
-        rules=pod_rules_apply(state, waiting),
+        cause=state.queue.last_wake_position(entity),
+        domain_nodes=frozenset() if tree is None else frozenset(_nodes_that_pin_topology_domain(state, tree)),
+        rules=inter_pod_rules_apply(state, waiting),
         claims=state.has_claims(waiting),
     )
 
@@ -145,7 +145,6 @@ class _AttemptResult(msgspec.Struct, frozen=True):
     pauses: tuple[PreemptionPaused, ...] = ()
 
     def with_reserved_claims(self, usage: NodeUsage) -> "_AttemptResult":
-        """These findings, with the volumes and devices that are reserved in `usage`."""
         if usage.claims is None:
             return self
         return replace(
@@ -153,7 +152,7 @@ class _AttemptResult(msgspec.Struct, frozen=True):
         )
 
 
-def _try_with_preferences(
+def _try_with_placement_preferences(
     policy: Policy, entity: Entity, try_by: Callable[[Policy], _AttemptResult]
 ) -> _AttemptResult:
     """The attempt by the first of the policy's preferences that has room, else by the policy itself.
@@ -161,7 +160,9 @@ def _try_with_preferences(
     An entity that fits evicts no Pod for a preference.
     """
     baseline = try_by(policy)
-    if not (baseline.bindings or baseline.victims) or not (preferences := policy.preferred_variants(entity)):
+    if not (baseline.bindings or baseline.victims) or not (
+        preferences := policy.variants_on_preferred_nodes(entity)
+    ):
         return baseline
 
     def count_new_victims(attempt: _AttemptResult) -> int:
@@ -177,8 +178,7 @@ def _try_with_preferences(
     return try_by(preferences[first]) if first < len(preferences) else baseline
 
 
-def _with_creation_time(event: ClaimPayload, now: int) -> ClaimPayload:
-    """`event`, with the time of creation if it adds a claim."""
+def _with_claim_creation_time(event: ClaimPayload, now: int) -> ClaimPayload:
     if not isinstance(event, ResourceClaimAdded):
         return event
     claim = msgspec.json.decode(event.object)
@@ -199,12 +199,11 @@ def _nomination_events(
 def _eviction_events(
     state: State, entity: Entity, first: Pod, result: _AttemptResult, now: int
 ) -> Iterator[PodEvicted]:
-    """An eviction for each victim that is not being deleted already."""
     kind = entity.name.partition("/")[0].lower()
     scheduler = first.spec.scheduler
     for pod in result.victims:
         if pod.deletion is None and pod.node is not None:
-            released = policy_of(state).is_released(pod, now)
+            released = policy_of(state).is_evicted_as_incomplete_gang(pod, now)
             yield PodEvicted(
                 at=now,
                 grace=pod.spec.grace,
@@ -256,7 +255,7 @@ def _try_pod(policy: Policy, entity: Entity, now: int) -> _AttemptResult:
     usage = policy.node_usage_for(entity, [pod], now)
     ((_, shape),) = pods_with_shapes(state, [pod])
     # 1. The Pod takes its nominated node if it fits there, else the node with the best score.
-    nominated = nominated_row(usage, pod, shape)
+    nominated = nominated_row_if_fits(usage, pod, shape)
     if nominated is not None:
         usage.assume(nominated, shape)
     rows = place_pods(usage, shape, 1) if nominated is None else [nominated]
@@ -275,10 +274,10 @@ def _try_pod(policy: Policy, entity: Entity, now: int) -> _AttemptResult:
     preemption = preempt_for_pod(policy, entity, diagnosis, now)
     prefix = f"{texts.DEALLOCATED}, " if diagnosis.deallocations else ""
     finding = _shape_finding(shape, diagnosis, (pod.key,), f"{prefix}preemption: {preemption.text}")
-    return _refusal_result(entity, preemption, shapes=(finding,), claims=diagnosis.deallocations)
+    return _refused_attempt_result(entity, preemption, shapes=(finding,), claims=diagnosis.deallocations)
 
 
-def _refusal_result(
+def _refused_attempt_result(
     entity: Entity,
     answer: PreemptionResult,
     *,
@@ -287,7 +286,6 @@ def _refusal_result(
     skipped: tuple[str, ...] = (),
     claims: tuple[DevicesDeallocated, ...],
 ) -> _AttemptResult:
-    """The findings of a refused attempt, with what preemption found."""
     until = answer.pauses_until
     return _AttemptResult(
         "waitingOnPreemption" if answer.waits_for_victims else "unschedulable",
@@ -335,7 +333,7 @@ def _try_tree(policy: Policy, entity: Entity, tree: Tree, waiting: Sequence[Pod]
         ).with_reserved_claims(usage)
     # 4. The tree does not fit: find out whether it would fit after preemption.
     answer = preempt_for_group(
-        policy, entity, tried, lambda cleared: _retry_for_preemption(root, cleared, lean), now
+        policy, entity, tried, lambda cleared: _retry_tree_without_victims(root, cleared, lean), now
     )
     if answer.fault is not None:
         failed = tree_error_outcome(root, answer.fault)
@@ -344,7 +342,9 @@ def _try_tree(policy: Policy, entity: Entity, tree: Tree, waiting: Sequence[Pod]
         )
     groups, shapes = group_findings(state, outcome, answer.text), shape_findings(outcome)
     claims = _unused_claim_deallocations(state, outcome)
-    return _refusal_result(entity, answer, groups=groups, shapes=shapes, skipped=skipped, claims=claims)
+    return _refused_attempt_result(
+        entity, answer, groups=groups, shapes=shapes, skipped=skipped, claims=claims
+    )
 
 
 def _unused_claim_deallocations(state: State, refused: GroupOutcome) -> tuple[DevicesDeallocated, ...]:
@@ -358,7 +358,7 @@ def _unused_claim_deallocations(state: State, refused: GroupOutcome) -> tuple[De
     return tuple(dict.fromkeys(unused))
 
 
-def _retry_for_preemption(root: GroupToTry, usage: NodeUsage, lean: bool) -> Rerun:
+def _retry_tree_without_victims(root: GroupToTry, usage: NodeUsage, lean: bool) -> Rerun:
     """Try `root` again for preemption. `usage` is unchanged afterwards.
 
     The Pods of a PodGroup that then failed, by itself or with its parent, also count as placed:
@@ -367,7 +367,7 @@ def _retry_for_preemption(root: GroupToTry, usage: NodeUsage, lean: bool) -> Rer
     outcome = schedule_tree(root, usage, lean=lean)
     if not outcome.succeeded:
         return Rerun(succeeded=False, text=outcome.text, fault=outcome.fault)
-    forget_assumed(outcome.placed, usage)
+    unassume_placed_pods(outcome.placed, usage)
     placed = [
         (pod, shape, usage.columns.row[node])
         for group in outcome.walk_outcomes()
@@ -377,13 +377,13 @@ def _retry_for_preemption(root: GroupToTry, usage: NodeUsage, lean: bool) -> Rer
     return Rerun(succeeded=True, placed=placed, outcome=outcome)
 
 
-def _nodes_fixing_domain(state: State, tree: Tree, *, constrained: bool = False) -> Iterator[str]:
+def _nodes_that_pin_topology_domain(state: State, tree: Tree, *, constrained: bool = False) -> Iterator[str]:
     """The nodes of the bound members that decide the topology domain of a group in `tree`."""
     constrained = constrained or tree.group.topology_key is not None
     if constrained and tree.group.kind == POD_GROUP:
         yield from (str(state.pods[key].node) for key in state.members_of(tree.group.key).bound)
     for child in tree.children:
-        yield from _nodes_fixing_domain(state, child, constrained=constrained)
+        yield from _nodes_that_pin_topology_domain(state, child, constrained=constrained)
 
 
 # What an attempt found, as the fields of its event.
@@ -391,10 +391,10 @@ def _nodes_fixing_domain(state: State, tree: Tree, *, constrained: bool = False)
 
 def group_findings(state: State, outcome: GroupOutcome, answer: str | None) -> tuple[GroupFinding, ...]:
     """One finding for each group of the tree, parents first; `answer` is the message of preemption."""
-    return tuple(_group_findings(state, outcome, None, answer))
+    return tuple(_walk_group_findings(state, outcome, None, answer))
 
 
-def _group_findings(
+def _walk_group_findings(
     state: State, outcome: GroupOutcome, parent: str | None, answer: str | None
 ) -> Iterator[GroupFinding]:
     group, refused = outcome.branch.group, outcome.status is GroupStatus.UNSCHEDULABLE
@@ -405,7 +405,7 @@ def _group_findings(
         domain=outcome.domain,
         fitted=tuple(placed.pod.key for placed in outcome.placed) if own_refusal else (),
         group=group.subject,
-        message=texts.with_preemption_text(outcome.text, answer) if refused and answer else outcome.text,
+        message=texts.append_preemption_result(outcome.text, answer) if refused and answer else outcome.text,
         minimum=group.min_count,
         parent=parent,
         placed=len(outcome.placed),
@@ -420,7 +420,7 @@ def _group_findings(
         untried=tuple(pod.key for pod in outcome.untried),
     )
     for child in outcome.children:
-        yield from _group_findings(state, child, group.subject, answer)
+        yield from _walk_group_findings(state, child, group.subject, answer)
 
 
 def shape_findings(outcome: GroupOutcome) -> tuple[ShapeFinding, ...]:

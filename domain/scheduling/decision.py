@@ -41,10 +41,8 @@ class Decision(msgspec.Struct, frozen=True):
 
     @property
     def bindings(self) -> list[PodBound | PodAssumed]:
-        """The Pods that were placed, with their nodes."""
         return [payload for payload in self.payloads if isinstance(payload, (PodBound, PodAssumed))]
 
     @property
-    def binds_all(self) -> bool:
-        """Whether all Pods that were tried were placed."""
+    def binds_all_tried_pods(self) -> bool:
         return len(self.bindings) == len(self.pods)

@@ -5,9 +5,9 @@ from itertools import compress
 import msgspec
 import numpy as np
 
-from ganger.domain.kube.messages import fit_error_text
+from ganger.domain.kube.messages import no_nodes_available_text
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.resources import Amount, to_stored_amount
+from ganger.domain.kube.resources import Amount, to_int64_or_text
 from ganger.domain.log.events import DevicesDeallocated, NodeReason, ResourceFinding
 from ganger.domain.nodes.filter import Evaluation, run_filters
 from ganger.domain.nodes.node_columns import Mask
@@ -36,16 +36,15 @@ class Diagnosis(msgspec.Struct, frozen=True):
 
 
 def diagnose_unschedulable(usage: NodeUsage, shape: PodShape) -> Diagnosis:
-    """Collect the reasons for which a Pod of `shape` fits on no node of `usage`."""
     evaluation = run_filters(usage, shape)
     helpable = ~(evaluation.unresolvable | evaluation.feasible)
-    refusal = fit_error_text(len(usage), evaluation.counts_by_reason(), evaluation.prefilter)
+    refusal = no_nodes_available_text(len(usage), evaluation.counts_by_reason(), evaluation.prefilter)
     claims, pod = usage.claims, shape.claimant
     return Diagnosis(
         message=str(evaluation.prefilter) if evaluation.failed else refusal,
-        nodes=_node_reasons(usage, evaluation),
+        nodes=_refusal_reasons_with_counts(usage, evaluation),
         requests=shape.requests,
-        resources=tuple(_resource_finding(usage, name, asked) for name, asked in shape.requests),
+        resources=tuple(_free_resource_finding(usage, name, asked) for name, asked in shape.requests),
         total=len(usage),
         resolvable=frozenset(compress(usage.names, helpable.tolist())),
         failed=evaluation.failed,
@@ -53,7 +52,7 @@ def diagnose_unschedulable(usage: NodeUsage, shape: PodShape) -> Diagnosis:
     )
 
 
-def _node_reasons(usage: NodeUsage, evaluation: Evaluation) -> tuple[NodeReason, ...]:
+def _refusal_reasons_with_counts(usage: NodeUsage, evaluation: Evaluation) -> tuple[NodeReason, ...]:
     return tuple(
         NodeReason(
             count=int(np.count_nonzero(nodes)),
@@ -72,13 +71,12 @@ def _example_node_names(usage: NodeUsage, nodes: Mask) -> tuple[str, ...]:
     return tuple(usage.names[row] for row in np.flatnonzero(nodes)[:_MAX_EXAMPLE_NODES])
 
 
-def _resource_finding(usage: NodeUsage, name: str, asked: Amount) -> ResourceFinding:
-    """Return how much of a resource is free on all nodes together, and on the best one."""
+def _free_resource_finding(usage: NodeUsage, name: str, asked: Amount) -> ResourceFinding:
     column = usage.columns.column.get(name)
     free = [] if column is None else np.maximum(usage.free(column), 0).tolist()
     return ResourceFinding(
         asked=asked,
-        free_in_cluster=to_stored_amount(sum(free)),
-        free_on_best_node=to_stored_amount(max(free, default=0)),
+        free_in_cluster=to_int64_or_text(sum(free)),
+        free_on_best_node=to_int64_or_text(max(free, default=0)),
         name=name,
     )

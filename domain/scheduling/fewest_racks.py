@@ -27,7 +27,7 @@ _UNLIMITED: Final = 2**31
 
 
 class _Rack(NamedTuple):
-    """`path` has the rack's label values, widest level first: racks of two blocks can share a name."""
+    """A rack with its room. `path` has its label values, widest level first: racks can share a name."""
 
     path: tuple[str | None, ...]
     rows: Rows
@@ -42,8 +42,8 @@ def try_in_fewest_racks(
     assert branch.prefers
     required = branch.group.topology_key
     levels = (*([required] if required else ()), *branch.prefers)
-    main = _dominant_members(members, usage)
-    racks = _racks_by_room(branch, levels, main, usage)
+    main = _members_of_main_gpu_shape(members, usage)
+    racks = _racks_sorted_by_room(branch, levels, main, usage)
     # A member that can be in no rack, as a launcher on a node for CPUs, does not scatter the others.
     in_rack = usage.columns.domains(levels[-1]).of != NO_DOMAIN
     allowed = (
@@ -56,24 +56,26 @@ def try_in_fewest_racks(
 
     # 1. Go from the narrowest level to the widest. In each level, try the tightest domain first.
     for depth in range(len(levels), 0 if required else -1, -1):
-        for count, domain in sorted(_domains_with_room(racks, depth, len(main)), key=_tightness_key):
+        for count, domain in sorted(
+            _domains_with_room(racks, depth, len(main)), key=_tightest_domain_sort_key
+        ):
             # 2. Try the fewest racks that have enough room by the count.
-            if found := try_on_racks(_best_fit_racks(domain, count, len(main))):
-                return found
+            if result := try_on_racks(_best_fit_racks(domain, count, len(main))):
+                return result
             # 3. If these racks fail but the whole domain works, find the number of racks by bisection.
-            if count < len(domain) and (found := try_on_racks(domain)):
+            if count < len(domain) and (result := try_on_racks(domain)):
                 too_few, enough = count - 1, len(domain)
                 while enough - too_few > 1:
                     middle = (too_few + enough) // 2
                     if fewer := try_on_racks(domain[:middle]):
-                        found, enough = fewer, middle
+                        result, enough = fewer, middle
                     else:
                         too_few = middle
-                return found
+                return result
     return None
 
 
-def _dominant_members(members: Sequence[Member], usage: NodeUsage) -> list[Member]:
+def _members_of_main_gpu_shape(members: Sequence[Member], usage: NodeUsage) -> list[Member]:
     """Of the sets of members that request the same, the set with the most GPUs, then with the most Pods."""
     kinds: dict[object, list[Member]] = {}
     for pod, shape in members:
@@ -85,14 +87,14 @@ def _dominant_members(members: Sequence[Member], usage: NodeUsage) -> list[Membe
     return max(kinds.values(), key=gpus_and_pods)
 
 
-def _racks_by_room(
+def _racks_sorted_by_room(
     branch: GroupToTry, levels: Sequence[str], main: Sequence[Member], usage: NodeUsage
 ) -> list[_Rack]:
     """All racks with their room for `main`: first those with running members, then by room."""
     shape, columns = main[0][1], usage.columns
     allowed = node_eligibility(usage, shape.without_claims).allowed
     capacity = np.where(allowed, usage.count_fitting_pods(shape, slice(None), _UNLIMITED), 0)
-    running = {tuple(map(each.labels.get, levels)) for each in branch.all_running()}
+    running = {tuple(map(each.labels.get, levels)) for each in branch.all_running_members()}
     numbers = np.array([columns.domains(level).of for level in levels])  # (levels, N)
     by_path = np.lexsort(numbers[::-1])
     racks = []
@@ -133,6 +135,6 @@ def _best_fit_racks(domain: Sequence[_Rack], count: int, needed: int) -> list[_R
     return [*first, last]
 
 
-def _tightness_key(choice: tuple[int, list[_Rack]]) -> tuple[int, int, int]:
+def _tightest_domain_sort_key(choice: tuple[int, list[_Rack]]) -> tuple[int, int, int]:
     count, domain = choice
     return count, sum(rack.room for rack in domain), int(domain[0].rows[0])

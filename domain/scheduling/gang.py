@@ -14,7 +14,7 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place_pods
 from ganger.domain.scheduling.diagnosis import Diagnosis, diagnose_unschedulable
-from ganger.domain.scheduling.nominated_nodes import nominated_row
+from ganger.domain.scheduling.nominated_nodes import nominated_row_if_fits
 from ganger.domain.scheduling.quorum import QuorumCheck, check_quorum
 from ganger.domain.state.objects import Pod
 
@@ -101,7 +101,7 @@ def try_pod_group(
 def _try_nominated_node(usage: NodeUsage, member: Member, result: LeafResult) -> bool:
     """Assume a member on its nominated node if it fits there, whatever the scores are."""
     pod, shape = member
-    row = nominated_row(usage, pod, shape)
+    row = nominated_row_if_fits(usage, pod, shape)
     if row is None:
         return False
     usage.assume(row, shape)

@@ -35,17 +35,15 @@ class GroupToTry(NamedTuple):
     needed: frozenset[str] = frozenset()
 
     def with_minimal_children(self) -> "GroupToTry":
-        """A copy in which each descendant gets only its minimum of members or groups."""
         return self._replace(children=tuple(child.limited_to_minimum() for child in self.children))
 
     def limited_to_minimum(self) -> "GroupToTry":
-        """Like `with_minimal_children`, but the group itself also gets only its minimum."""
+        """Return a copy in which the group and each descendant get only their minimum."""
         return self.with_minimal_children()._replace(most=max(self.group.min_count - self.bound, 0))
 
-    def without_preferences(self) -> "GroupToTry":
-        """A copy in which neither the group nor a descendant prefers a rack."""
+    def without_rack_preferences(self) -> "GroupToTry":
         return self._replace(
-            prefers=None, children=tuple(each.without_preferences() for each in self.children)
+            prefers=None, children=tuple(each.without_rack_preferences() for each in self.children)
         )
 
     def children_with_limits(self) -> "Iterator[tuple[GroupToTry, int | None]]":
@@ -63,13 +61,12 @@ class GroupToTry(NamedTuple):
 
     @property
     def has_minimum_running(self) -> bool:
-        """Whether its minimum is met already, by running members or groups."""
         running = self.bound if self.is_leaf else sum(child.has_minimum_running for child in self.children)
         return running >= self.group.min_count
 
     @property
     def is_leaf(self) -> bool:
-        """Whether it is a PodGroup."""
+        """Whether the group is a PodGroup, and not a composite."""
         return self.group.kind == POD_GROUP
 
     def walk_groups(self) -> "Iterator[GroupToTry]":
@@ -79,16 +76,14 @@ class GroupToTry(NamedTuple):
             yield from child.walk_groups()
 
     def all_members(self) -> Iterator[Member]:
-        """The members to be tried in it and below it."""
         for branch in self.walk_groups():
             yield from branch.members
 
-    def all_running(self) -> Iterator[RunningMember]:
-        """The members on nodes in it and below it."""
+    def all_running_members(self) -> Iterator[RunningMember]:
         for branch in self.walk_groups():
             yield from branch.running
 
-    def sole_shape(self) -> PodShape | None:
+    def shape_shared_by_all_members(self) -> PodShape | None:
         """The shape of all members to try; None if there are several shapes, or no members."""
         if any(each.leader_subgroups or each.prefers for each in self.walk_groups()):
             return None
@@ -120,7 +115,7 @@ def _member_sort_key(pod: Pod) -> tuple[int, int, int, str]:
 def pods_to_try(state: State, entity: Entity) -> list[Pod]:
     """The Pods that an attempt would try, in their order."""
     if entity.is_pod:
-        return [pod for pod in state.pending_of(entity) if pod.deletion is None]
+        return [pod for pod in state.pending_pods_of(entity) if pod.deletion is None]
     waiting = (pod for leaf in state.tree_of(entity).leaves() for pod in sorted_pending_pods(state, leaf))
     return [pod for pod in waiting if pod.deletion is None]
 

@@ -6,8 +6,8 @@ the node usage, so the next group sees what is left. After a refusal the node us
 
 A group with a topology constraint must be tried in each domain, and the best domain is chosen. There are
 three ways to do that (`_schedule_in_best_domain`), with the same result: by counting (`survey_domains`), in
-all domains at once (`fill_domains`), or, where members or rules are of many kinds, in one domain after the
-other.
+all domains at once (`try_all_domains_at_once`), or, where members or rules are of many kinds, in one domain
+after the other.
 
 Source: kube-scheduler 1.37, PodGroup scheduling cycle, with the texts of 1.38 for composites; KEP-6012,
 KEP-5732.
@@ -35,12 +35,12 @@ from ganger.domain.scheduling.placement_score import best_domain
 from ganger.domain.scheduling.placements import UndeterminedDomain, candidate_domains, most_nominated_domain
 from ganger.domain.scheduling.quorum import QuorumCheck, check_quorum
 from ganger.domain.scheduling.survey_domains import (
-    can_fill_domains,
-    can_survey,
-    fill_domains,
+    can_predict_by_counting,
+    can_try_all_domains_at_once,
+    predict_outcome_per_domain,
     shortfall_finding,
     shortfall_findings,
-    survey_all_domains,
+    try_all_domains_at_once,
 )
 from ganger.domain.state.objects import Pod
 
@@ -107,8 +107,9 @@ class GroupOutcome(msgspec.Struct):
 def schedule_tree(root: GroupToTry, usage: NodeUsage, *, lean: bool = False) -> GroupOutcome:
     """Try the tree of `root` as a whole. On success, the placed members stay assumed in `usage`.
 
-    With `lean`, a greedy pass in which some group fails is followed by a lean pass (`_try_lean_pass`). A
-    tree that succeeds without placing any Pod is refused, so that preemption is tried.
+    With `lean`, a greedy pass in which some group fails is followed by a lean pass
+    (`_retry_with_minimums_first`). A tree that succeeds without placing any Pod is refused, so that
+    preemption is tried.
     """
     outcome = try_tree(root, usage, lean=lean)
     if outcome.succeeded and not outcome.placed:
@@ -118,31 +119,31 @@ def schedule_tree(root: GroupToTry, usage: NodeUsage, *, lean: bool = False) -> 
 
 
 def try_tree(root: GroupToTry, usage: NodeUsage, *, lean: bool = False) -> GroupOutcome:
-    """Like `schedule_tree`, but groups inherit no status, and a tree can succeed without placing a Pod."""
+    """Try the tree of `root`, without passing failures down. It can succeed without placing a Pod."""
     # 1. The greedy pass: each group gets all members that fit before the next group is tried.
     outcome = _schedule_group(root, usage, alone=root.is_leaf)
     # 2. If a group failed, its siblings may have used the capacity for members beyond their minimum.
     if lean and not root.is_leaf and not all(each.succeeded for each in outcome.walk_outcomes()):
-        outcome = _try_lean_pass(root, usage, outcome)
+        outcome = _retry_with_minimums_first(root, usage, outcome)
     # 3. The rack that one group prefers may be the only place for another group: try without preferences.
     has_preferences = any(each.prefers for child in root.children for each in child.walk_groups())
     if has_preferences and not all(each.succeeded for each in outcome.walk_outcomes()):
-        forget_assumed(outcome.placed if outcome.succeeded else (), usage)
-        no_preferences = try_tree(root.without_preferences(), usage, lean=lean)
+        unassume_placed_pods(outcome.placed if outcome.succeeded else (), usage)
+        no_preferences = try_tree(root.without_rack_preferences(), usage, lean=lean)
         if _count_started_groups(no_preferences) > _count_started_groups(outcome):
             return no_preferences
-        forget_assumed(no_preferences.placed if no_preferences.succeeded else (), usage)
+        unassume_placed_pods(no_preferences.placed if no_preferences.succeeded else (), usage)
         _assume_placed(outcome.placed if outcome.succeeded else (), usage)
     return outcome
 
 
-def _try_lean_pass(root: GroupToTry, usage: NodeUsage, greedy: GroupOutcome) -> GroupOutcome:
-    """The outcome of a second, lean pass if it starts more groups than `greedy`, else `greedy`."""
+def _retry_with_minimums_first(root: GroupToTry, usage: NodeUsage, greedy: GroupOutcome) -> GroupOutcome:
+    """Retry with only each group's minimum first; return that outcome if it starts more than `greedy`."""
     if greedy.status is GroupStatus.ERROR:
         return greedy
     # 1. Undo the greedy pass, and start as many groups as possible, each with only its minimum.
     if greedy.succeeded:
-        forget_assumed(greedy.placed, usage)
+        unassume_placed_pods(greedy.placed, usage)
     outcome = _schedule_group(root.with_minimal_children(), usage)
     if outcome.succeeded:
         _start_extra_groups(outcome, usage)
@@ -155,7 +156,7 @@ def _try_lean_pass(root: GroupToTry, usage: NodeUsage, greedy: GroupOutcome) -> 
             return outcome
     # 3. Otherwise, undo the lean pass and restore the greedy pass.
     if outcome.succeeded:
-        forget_assumed(outcome.placed, usage)
+        unassume_placed_pods(outcome.placed, usage)
     if greedy.succeeded:
         _assume_placed(greedy.placed, usage)
     return greedy
@@ -234,8 +235,7 @@ def tree_error_outcome(root: GroupToTry, fault: Fault) -> GroupOutcome:
     return outcome
 
 
-def forget_assumed(placed: Sequence[PlacedPod], usage: NodeUsage) -> None:
-    """Take the `placed` members off their nodes in `usage`."""
+def unassume_placed_pods(placed: Sequence[PlacedPod], usage: NodeUsage) -> None:
     for _, shape, node in reversed(placed):
         usage.forget(usage.columns.row[node], shape)
 
@@ -261,7 +261,6 @@ def _schedule_group(branch: GroupToTry, usage: NodeUsage, *, alone: bool = False
 
 
 def _schedule_in_fewest_racks(branch: GroupToTry, key: str, usage: NodeUsage, *, alone: bool) -> GroupOutcome:
-    """Try a group that prefers one rack, which is a domain of the label `key`."""
     # 1. Try the group without its preference, to learn how many members fit.
     plain = branch._replace(prefers=None)
     anywhere = _schedule_group(plain, usage, alone=alone)
@@ -276,7 +275,7 @@ def _schedule_in_fewest_racks(branch: GroupToTry, key: str, usage: NodeUsage, *,
         tried = _schedule_group(plain, inner, alone=alone)
         return tried if tried.succeeded and len(tried.placed) >= len(placed) else None
 
-    forget_assumed(placed, usage)
+    unassume_placed_pods(placed, usage)
     outcome = try_in_fewest_racks(branch, members, usage, try_on_nodes) or anywhere
     if outcome.succeeded:
         _assume_placed(outcome.placed, usage)
@@ -305,9 +304,9 @@ def _try_leader_subgroups(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
     for subgroup in branch.leader_subgroups:
         outcome = _schedule_group(subgroup, usage, alone=True)
         if not outcome.succeeded:
-            forget_assumed(placed, usage)
+            unassume_placed_pods(placed, usage)
             leader = subgroup.members[0][0]
-            misfits = [_attribute_to_leader(each, subgroup) for each in outcome.misfits[-1:]]
+            misfits = [_blame_misfit_on_leader_pod(each, subgroup) for each in outcome.misfits[-1:]]
             untried = [pod for pod, _ in branch.members if not (misfits and pod is leader)]
             tried = branch._replace(group=subgroup.group) if outcome.placements else branch
             return replace(outcome, branch=tried, placed=[], misfits=misfits, untried=untried)
@@ -315,7 +314,7 @@ def _try_leader_subgroups(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
     return GroupOutcome(branch, GroupStatus.SUCCESS, scheduled=branch.bound + len(placed), placed=placed)
 
 
-def _attribute_to_leader(misfit: UnfitMembers, subgroup: GroupToTry) -> UnfitMembers:
+def _blame_misfit_on_leader_pod(misfit: UnfitMembers, subgroup: GroupToTry) -> UnfitMembers:
     """Return `misfit` as a refusal of the leader. The message mentions a stand-in that did not fit."""
     (leader, _), *followers = subgroup.members
     diagnosis = misfit.diagnosis
@@ -376,7 +375,7 @@ def _try_children(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
         if outcome.status is not GroupStatus.ERROR:
             outcome.status = GroupStatus.UNSCHEDULABLE
             outcome.text = texts.min_groups_unmet_text(minimum, outcome.scheduled, outcome.remaining)
-        forget_assumed(outcome.placed, usage)
+        unassume_placed_pods(outcome.placed, usage)
     return outcome
 
 
@@ -389,7 +388,7 @@ def _error_outcome(branch: GroupToTry, fault: Fault) -> GroupOutcome:
 def _filter_error_outcome(branch: GroupToTry, misfit: UnfitMembers) -> GroupOutcome:
     """The Pod on which a filter has failed gets the filter's error. The others get the error of the group."""
     outcome = _error_outcome(
-        branch, Fault(TreeRule.FILTER, texts.member_error_text(misfit.diagnosis.message))
+        branch, Fault(TreeRule.FILTER, texts.other_member_failed_text(misfit.diagnosis.message))
     )
     outcome.misfits = [misfit]
     outcome.untried = [pod for pod in outcome.untried if pod not in misfit.pods]
@@ -445,22 +444,22 @@ def _schedule_in_best_domain(branch: GroupToTry, usage: NodeUsage) -> GroupOutco
     key = branch.group.topology_key
     assert key is not None
     try:
-        numbers = candidate_domains(usage.columns, key, branch.all_running())
+        numbers = candidate_domains(usage.columns, key, branch.all_running_members())
     except UndeterminedDomain as undetermined:
         return _error_outcome(branch, undetermined.fault)
     if not numbers:
         return _untried_outcome(branch, GroupStatus.UNSCHEDULABLE, texts.NO_PLACEMENTS)
-    if len(numbers) > 1 and can_survey(branch):
-        return _choose_domain_by_survey(branch, usage, key, numbers)
-    if len(numbers) > 1 and can_fill_domains(branch, usage):
-        return _choose_domain_by_filling(branch, usage, key, numbers)
-    return _choose_domain_by_trial(branch, usage, key, numbers)
+    if len(numbers) > 1 and can_predict_by_counting(branch):
+        return _choose_domain_by_counting(branch, usage, key, numbers)
+    if len(numbers) > 1 and can_try_all_domains_at_once(branch, usage):
+        return _choose_domain_trying_all_at_once(branch, usage, key, numbers)
+    return _choose_domain_trying_each(branch, usage, key, numbers)
 
 
-def _choose_domain_by_trial(
+def _choose_domain_trying_each(
     branch: GroupToTry, usage: NodeUsage, key: str, numbers: Sequence[int]
 ) -> GroupOutcome:
-    """Try `branch` in each of the domains `numbers`."""
+    """Try the group in each of the domains `numbers`, and assume it in the best one."""
     trials = {}
     for number in numbers:
         trials[number] = _try_domain(branch, usage, key, number)
@@ -470,9 +469,9 @@ def _choose_domain_by_trial(
     if fitting:
         asked = np.array([_total_usage_of(placed, usage) for placed in fitting.values()]).T
         best = best_domain(usage, key, list(fitting), [len(placed) for placed in fitting.values()], asked)
-        return _adopt_trial(trials[best], usage)
+        return _assume_pods_of_domain_trial(trials[best], usage)
     # The group fits in no domain: record what each domain lacks.
-    return _no_domain_outcome(
+    return _outcome_when_no_domain_fits(
         trials[_domain_to_report(branch, usage, key, numbers)],
         tuple(
             shortfall_finding(
@@ -507,37 +506,37 @@ def _failing_group(refused: GroupOutcome) -> GroupOutcome:
     return _failing_group(below[-1]) if below else refused
 
 
-def _choose_domain_by_survey(
+def _choose_domain_by_counting(
     branch: GroupToTry, usage: NodeUsage, key: str, numbers: Sequence[int]
 ) -> GroupOutcome:
-    """The result of `_choose_domain_by_trial`, found by counting. Only one domain is really tried."""
-    found = survey_all_domains(branch, usage, key)
-    fitting = [number for number in numbers if found.tallies[number].succeeded]
+    """Assume the group in its best domain, found by counting the Pods that fit. Only that is tried."""
+    survey = predict_outcome_per_domain(branch, usage, key)
+    fitting = [number for number in numbers if survey.tallies[number].succeeded]
     if fitting:
-        placed = np.array([found.tallies[number].placed for number in fitting], dtype=np.int64)
-        asked = np.multiply.outer(usage.usage_per_pod(found.shape), placed)
-        return _adopt_trial(
+        placed = np.array([survey.tallies[number].placed for number in fitting], dtype=np.int64)
+        asked = np.multiply.outer(usage.usage_per_pod(survey.shape), placed)
+        return _assume_pods_of_domain_trial(
             _try_domain(branch, usage, key, best_domain(usage, key, fitting, placed, asked)), usage
         )
     shown = _domain_to_report(branch, usage, key, numbers)
-    return _no_domain_outcome(
-        _try_domain(branch, usage, key, shown), shortfall_findings(branch, usage, found, numbers)
+    return _outcome_when_no_domain_fits(
+        _try_domain(branch, usage, key, shown), shortfall_findings(branch, usage, survey, numbers)
     )
 
 
-def _choose_domain_by_filling(
+def _choose_domain_trying_all_at_once(
     branch: GroupToTry, usage: NodeUsage, key: str, numbers: Sequence[int]
 ) -> GroupOutcome:
-    """The result of `_choose_domain_by_trial`, found in all domains at once.
+    """Assume the group in its best domain, found by placing it in all domains at once.
 
     A refusal needs the single trials.
     """
-    found = fill_domains(branch, usage, key)
+    found = try_all_domains_at_once(branch, usage, key)
     fitting = [number for number in numbers if found.succeeded[number]]
     if not fitting:
-        return _choose_domain_by_trial(branch, usage, key, numbers)
+        return _choose_domain_trying_each(branch, usage, key, numbers)
     best = best_domain(usage, key, fitting, found.placed[fitting], found.asked[:, fitting])
-    return _adopt_trial(_try_domain(branch, usage, key, best), usage)
+    return _assume_pods_of_domain_trial(_try_domain(branch, usage, key, best), usage)
 
 
 def _try_domain(branch: GroupToTry, usage: NodeUsage, key: str, number: int) -> _DomainTrial:
@@ -546,14 +545,13 @@ def _try_domain(branch: GroupToTry, usage: NodeUsage, key: str, number: int) -> 
     return _DomainTrial(usage.columns.domains(key).names[number], inner, _try_on_all_nodes(branch, inner))
 
 
-def _adopt_trial(trial: _DomainTrial, usage: NodeUsage) -> GroupOutcome:
-    """Assume in `usage` what a trial has placed."""
+def _assume_pods_of_domain_trial(trial: _DomainTrial, usage: NodeUsage) -> GroupOutcome:
     _assume_placed(trial.outcome.placed, usage)
     trial.outcome.domain = trial.name
     return trial.outcome
 
 
-def _no_domain_outcome(shown: _DomainTrial, findings: tuple[PlacementFinding, ...]) -> GroupOutcome:
+def _outcome_when_no_domain_fits(shown: _DomainTrial, findings: tuple[PlacementFinding, ...]) -> GroupOutcome:
     """The outcome if the group fits in no domain. Its message is about the domain of `shown`."""
     outcome = shown.outcome
     outcome.text = texts.no_placement_text(len(findings), outcome.text)

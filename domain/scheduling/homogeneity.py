@@ -42,9 +42,11 @@ class Fault(NamedTuple):
 
 
 def find_tree_fault(state: State, tree: Tree, members: Sequence[Pod]) -> Fault | None:
-    """The first fault among the groups of `tree`, then its pending `members`, then the bound ones; None if
-    there is none. Gangs of other systems and of Kubernetes 1.35 have no such rules. But in a real cluster,
-    ganger binds no gang that it shares with another scheduler."""
+    """Return the first mismatch among the groups, pending `members` and bound Pods of `tree`, or None.
+
+    Gangs of other systems and of Kubernetes 1.35 have no such rules. But in a real cluster, ganger binds
+    no gang that it shares with another scheduler.
+    """
     if state.schedules:
         first = members[0].spec.scheduler
         for pod in (*members, *state.other_schedulers_pods(tree.group), *bound_members_in_order(state, tree)):
@@ -92,7 +94,7 @@ def _find_pod_mismatch(state: State, tree: Tree, members: Sequence[Pod]) -> Faul
         if spec.preemption_policy != root.preemption_policy:
             return Fault(
                 TreeRule.PREEMPTION_POLICY,
-                texts.policy_mismatch_text(spec.preemption_policy, root.preemption_policy),
+                texts.preemption_policy_mismatch_text(spec.preemption_policy, root.preemption_policy),
             )
         agreeing.add(pod.spec)
     return None

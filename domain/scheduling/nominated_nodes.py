@@ -11,13 +11,13 @@ from ganger.domain.log.events import PodNominated
 from ganger.domain.nodes.claim_usage import ClaimUsage
 from ganger.domain.nodes.filter import fits_on_node
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.nodes.plugins.registry import claim_plugins
-from ganger.domain.scheduling.pod_rules import current_shape, pod_rules_apply
-from ganger.domain.scheduling.victims import unit_priority
+from ganger.domain.nodes.plugins.registry import enabled_claim_plugins
+from ganger.domain.scheduling.pod_rules import current_shape, inter_pod_rules_apply
+from ganger.domain.scheduling.victims import priority_as_victim
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.domain.state.unread_claims import evaluable_claimant
+from ganger.domain.state.unread_claims import claims_that_can_be_evaluated
 
 
 def node_usage_for(state: State, own: Sequence[Pod]) -> NodeUsage:
@@ -25,10 +25,11 @@ def node_usage_for(state: State, own: Sequence[Pod]) -> NodeUsage:
     usage = state.nodes.usage_for_cycle(state.profile_for(own))
     if state.has_claims(own):
         cycles = {
-            plugin.name: plugin.begin_cycle(state.claims.cluster) for plugin in claim_plugins(usage.profile)
+            plugin.name: plugin.begin_cycle(state.claims.cluster)
+            for plugin in enabled_claim_plugins(usage.profile)
         }
         usage.claims = ClaimUsage(
-            usage.columns, cycles, cache(lambda key: evaluable_claimant(state, state.pods[key]))
+            usage.columns, cycles, cache(lambda key: claims_that_can_be_evaluated(state, state.pods[key]))
         )
     return usage
 
@@ -38,7 +39,7 @@ def usage_with_nominated(state: State, priority: int, own: Sequence[Pod]) -> Nod
     priority have their resources reserved."""
     usage = node_usage_for(state, own)
     if state.nominated:
-        rules = pod_rules_apply(state, own)
+        rules = inter_pod_rules_apply(state, own)
         for pod in blocking_nominated_pods(state, priority, own):
             row = usage.columns.row[str(pod.nominated)]
             usage.reserve(row, current_shape(state, pod, rules=rules))
@@ -52,12 +53,12 @@ def blocking_nominated_pods(state: State, priority: int, own: Sequence[Pod]) -> 
     mine = {pod.key for pod in own}
     for key in state.nominated:
         pod = state.pods[key]
-        rank = pod.spec.priority if state.policy is None else unit_priority(state, pod)
+        rank = pod.spec.priority if state.policy is None else priority_as_victim(state, pod)
         if key not in mine and str(pod.nominated) in state.nodes and rank >= priority:
             yield pod
 
 
-def nominated_row(usage: NodeUsage, pod: Pod, shape: PodShape) -> int | None:
+def nominated_row_if_fits(usage: NodeUsage, pod: Pod, shape: PodShape) -> int | None:
     """The row of the nominated node of `pod`; None if there is none, or if it does not fit there."""
     row = None if pod.nominated is None else usage.columns.row.get(pod.nominated)
     return row if row is not None and fits_on_node(usage, shape, row) else None

@@ -39,12 +39,12 @@ class ScoredResources(NamedTuple):
 
 def scored_resources(usage: NodeUsage) -> ScoredResources:
     column = usage.columns.column
-    found = [each for each in usage.profile.resources if each.name in column and each.name != PODS]
+    resources = [each for each in usage.profile.resources if each.name in column and each.name != PODS]
     return ScoredResources(
-        [column[each.name] for each in found],
-        [_ROWS_WITH_DEFAULTS.get(each.name, column[each.name]) for each in found],
-        np.array([[each.weight] for each in found], dtype=np.int64).reshape(-1, 1),
-        np.array([[each.name in _ALWAYS_SCORED] for each in found], dtype=np.bool_).reshape(-1, 1),
+        [column[each.name] for each in resources],
+        [_ROWS_WITH_DEFAULTS.get(each.name, column[each.name]) for each in resources],
+        np.array([[each.weight] for each in resources], dtype=np.int64).reshape(-1, 1),
+        np.array([[each.name in _ALWAYS_SCORED] for each in resources], dtype=np.bool_).reshape(-1, 1),
     )
 
 
@@ -98,7 +98,7 @@ class DomainUsage(NodeCache):
         self.used = self._sum_all_domains(usage)
         """By the resources that are `scored_resources`, shape (S, D); to be read only."""
 
-    def _update(self, usage: NodeUsage, touched: list[int]) -> None:
+    def _recompute_rows(self, usage: NodeUsage, touched: list[int]) -> None:
         numbers = sorted({int(self._domains.of[row]) for row in touched} - {NO_DOMAIN})
         domains = {number: self._domains.rows_of(number) for number in numbers}
         if sum(map(len, domains.values())) * _PARTIAL_UPDATE_RATIO > len(usage):

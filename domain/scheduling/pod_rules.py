@@ -8,12 +8,12 @@ from collections.abc import Iterable, Sequence
 from msgspec.structs import replace
 
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.nodes.plugins.registry import any_reads_pod_labels
+from ganger.domain.nodes.plugins.registry import any_plugin_reads_pod_labels
 from ganger.domain.state.objects import Pod, SchedulingSpec
 from ganger.domain.state.state import State
 
 
-def pod_rules_apply(state: State, pods: Iterable[Pod]) -> bool:
+def inter_pod_rules_apply(state: State, pods: Iterable[Pod]) -> bool:
     """Whether one of `pods`, or some Pod on a node or nominated to one, has rules about other Pods."""
     return state.has_affinity_terms or any(pod.spec.shape.peer is not None for pod in pods)
 
@@ -21,7 +21,7 @@ def pod_rules_apply(state: State, pods: Iterable[Pod]) -> bool:
 def current_shape(state: State, pod: Pod, *, rules: bool) -> PodShape:
     """The shape of `pod`. If rules about other Pods apply, it has a `peer`, as these see the Pod now."""
     shape = state.shape_of(pod)
-    return replace(shape, peer=state.peer_of(pod)) if rules else shape
+    return replace(shape, peer=state.affinity_peer_of(pod)) if rules else shape
 
 
 def pods_with_shapes(state: State, pods: Sequence[Pod]) -> list[tuple[Pod, PodShape]]:
@@ -46,7 +46,7 @@ def _shape_with_claims(state: State, pod: Pod, shape: PodShape) -> PodShape:
 
 
 def _pods_with_peer_shapes(state: State, pods: Sequence[Pod]) -> list[tuple[Pod, PodShape]]:
-    if not pod_rules_apply(state, pods) and not any_reads_pod_labels(state.config.added_plugins):
+    if not inter_pod_rules_apply(state, pods) and not any_plugin_reads_pod_labels(state.config.added_plugins):
         return [(pod, pod.spec.shape) for pod in pods]
     seen: dict[SchedulingSpec, PodShape] = {}
     shapes: dict[PodShape, PodShape] = {}

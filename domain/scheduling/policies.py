@@ -20,7 +20,11 @@ from ganger.domain.scheduling.policy import (
     Units,
     VictimChoice,
 )
-from ganger.domain.scheduling.preemption import candidates_for_pod, choose_victims_by_reprieve, units_by_node
+from ganger.domain.scheduling.preemption import (
+    choose_victims_by_reprieve,
+    preemption_candidates_for_pod,
+    units_by_node,
+)
 from ganger.domain.scheduling.victims import units_below_priority
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import Pod
@@ -51,7 +55,7 @@ class KubeSchedulerRules(Policy):
         return Entity.sort_key
 
     def next_decision(self, now: int, attempt: Attempt) -> Decision | None:
-        entity = self.state.queue.first_due(now)
+        entity = self.state.queue.next_entity_to_try(now)
         return None if entity is None else attempt(entity)
 
     def next_decision_time(self, now: int, attempt: Attempt) -> int | None:
@@ -66,7 +70,7 @@ class KubeSchedulerRules(Policy):
     def node_usage_for(self, entity: Entity, own: Sequence[Pod], now: int) -> NodeUsage:
         return usage_with_nominated(self.state, entity.priority, own)
 
-    def preferred_variants(self, entity: Entity) -> Sequence[Policy]:
+    def variants_on_preferred_nodes(self, entity: Entity) -> Sequence[Policy]:
         return ()
 
     def apply_preemption_pause(self, entity: Entity, found: PreemptionResult, now: int) -> PreemptionResult:
@@ -81,14 +85,13 @@ class KubeSchedulerRules(Policy):
     def preemption_nodes_for_pod(
         self, entity: Entity, units: Units, nodes: frozenset[str], now: int
     ) -> PreemptionCandidates:
-        return candidates_for_pod(self, entity, units_by_node(units, nodes), now)
+        return preemption_candidates_for_pod(self, entity, units_by_node(units, nodes), now)
 
-    def is_released(self, victim: Pod, now: int) -> bool:
+    def is_evicted_as_incomplete_gang(self, victim: Pod, now: int) -> bool:
         return False
 
 
 def group_to_try_for(state: State, entity: Entity) -> GroupToTry:
-    """Return the tree `entity` as a scheduling cycle would try it."""
     return policy_of(state).prepare_tree(
         state.tree_of(entity), pods_with_shapes(state, pods_to_try(state, entity))
     )

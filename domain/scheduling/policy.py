@@ -106,12 +106,14 @@ class NodeWithVictims(msgspec.Struct, frozen=True):
     """For each part of `sort_key`: why a node is worse."""
 
     @classmethod
-    def of(cls, node: str, victims: list[DisruptionUnit], violators: Mapping[str, int]) -> "NodeWithVictims":
-        """Build one, and count its violations. `violators` is what `count_budget_violations` returns."""
+    def from_victims(
+        cls, node: str, victims: list[DisruptionUnit], violators: Mapping[str, int]
+    ) -> "NodeWithVictims":
+        """Build the candidate for `node`, summing its victims' budget violations from `violators`."""
         return cls(node, victims, sum(violators.get(unit.name, 0) for unit in victims))
 
     def sort_key(self) -> tuple[float | str, ...]:
-        """The smallest key is the best node."""
+        """Return the key that ranks nodes for preemption; the smallest is the best."""
         pods = [(unit.priority, pod) for unit in self.victims for pod in unit.pods]
         highest = max(unit.priority for unit in self.victims)
         first = min(unit.started_us for unit in self.victims if unit.priority == highest)
@@ -159,11 +161,14 @@ class Policy(Protocol):
     def node_usage_for(self, entity: Entity, own: Sequence[Pod], now: int) -> NodeUsage:
         """The node usage for `entity` and its `own` Pods. Capacity reserved for others counts as used."""
 
-    def preferred_variants(self, entity: Entity) -> "Sequence[Policy]":
-        """Return these rules with fewer nodes for `entity`, the fewest first. The first with room wins."""
+    def variants_on_preferred_nodes(self, entity: Entity) -> "Sequence[Policy]":
+        """Return copies of this policy that limit `entity` to preferred nodes, the strictest first.
+
+        The first with room wins.
+        """
 
     def apply_preemption_pause(self, entity: Entity, found: PreemptionResult, now: int) -> PreemptionResult:
-        """`found`, or a pause in its place if `entity` may not evict these victims at `now`."""
+        """Return the preemption result, or a pause if `entity` may not evict these victims at `now`."""
 
     def evictable_units(self, entity: Entity, now: int, *, may_preempt: bool = True) -> Units:
         """The units that `entity` may evict, in any order."""
@@ -176,5 +181,5 @@ class Policy(Protocol):
     ) -> PreemptionCandidates:
         """The nodes among `nodes` on which a single Pod fits if it evicts some of `units`."""
 
-    def is_released(self, victim: Pod, now: int) -> bool:
+    def is_evicted_as_incomplete_gang(self, victim: Pod, now: int) -> bool:
         """Whether `victim` is evicted because its gang is below its minimum, not for its priority alone."""

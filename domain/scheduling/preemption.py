@@ -22,7 +22,7 @@ from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.diagnosis import Diagnosis
 from ganger.domain.scheduling.gang import Member
-from ganger.domain.scheduling.pod_rules import pod_rules_apply, pods_with_shapes
+from ganger.domain.scheduling.pod_rules import inter_pod_rules_apply, pods_with_shapes
 from ganger.domain.scheduling.policy import (
     ClearedGroup,
     NodeWithVictims,
@@ -36,9 +36,9 @@ from ganger.domain.scheduling.reprieve import (
     PreemptorNodes,
     SparingOrder,
     find_victims,
-    remove_units,
-    reprieve_in_order,
-    restore_units,
+    remove_victims_from_usage,
+    restore_victims_to_usage,
+    victims_left_after_reprieve,
 )
 from ganger.domain.scheduling.victims import (
     DisruptionUnit,
@@ -46,9 +46,9 @@ from ganger.domain.scheduling.victims import (
     budget_allowances,
     count_budget_violations,
     never_preempts,
-    unit_priority,
+    priority_as_victim,
 )
-from ganger.domain.state.claims.unsupported import unsupported_choice_message, unsupported_claim_message
+from ganger.domain.state.claims.unsupported import unsupported_allocation_message, unsupported_claim_message
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -61,7 +61,7 @@ def preempt_for_group(
     try_again: Callable[[NodeUsage], Rerun],
     now: int,
 ) -> PreemptionResult:
-    """Preemption for a refused group.
+    """Choose the victims and the nominated nodes for a refused group, or return why there are none.
 
     `members` are the Pods of the attempt, in order. `try_again` tries the group in another node usage.
     """
@@ -81,7 +81,7 @@ def preempt_for_group(
     if not units:
         return PreemptionResult(texts.NO_VICTIMS)
     usage = policy.node_usage_for(entity, pods, now)
-    remove_units(state, usage, units, rules=pod_rules_apply(state, pods))
+    remove_victims_from_usage(state, usage, units, rules=inter_pod_rules_apply(state, pods))
     rerun = try_again(usage)
     if not rerun.succeeded:
         return PreemptionResult(rerun.text, fault=rerun.fault)
@@ -101,7 +101,7 @@ def _veto_useless_preemption(
     if state.schedules and state.has_claims(pods):
         usage = policy.node_usage_for(entity, pods, now)
         victims = DisruptionUnit(UnitKind.POD, 0, result.victims)
-        remove_units(state, usage, [victims], rules=pod_rules_apply(state, pods))
+        remove_victims_from_usage(state, usage, [victims], rules=inter_pod_rules_apply(state, pods))
         nodes = result.nominations or {}
         nominated = [
             (pod, shape, usage.columns.row[nodes[pod.key]]) for pod, shape in members if pod.key in nodes
@@ -111,7 +111,7 @@ def _veto_useless_preemption(
                 usage.assume(row, shape)
         refusals = (unsupported_claim_message(state, pod) for pod, _, _ in nominated)
         chosen = () if usage.claims is None else usage.claims.reservation_events()
-        if refusal := next(filter(None, refusals), None) or unsupported_choice_message(chosen):
+        if refusal := next(filter(None, refusals), None) or unsupported_allocation_message(chosen):
             return PreemptionResult(texts.futile_preemption_text(refusal))
     return policy.apply_preemption_pause(entity, result, now)
 
@@ -124,12 +124,12 @@ def choose_victims_by_reprieve(state: State, group: ClearedGroup) -> VictimChoic
         # As in 1.37.2, PreFilter has run without the units. So the user of a ReadWriteOncePod claim can stay.
         usage.claims.skip_idle_plugins(shape.claimant for shape, _ in placed if shape.claimant is not None)
     violators = count_budget_violations(budget_allowances(state), units)
-    victims = find_victims(state, usage, units, violators, placed, rules=pod_rules_apply(state, pods))
+    victims = find_victims(state, usage, units, violators, placed, rules=inter_pod_rules_apply(state, pods))
     return VictimChoice(victims, {pod.key: usage.names[row] for pod, _, row in rerun.placed})
 
 
 def preempt_for_pod(policy: Policy, entity: Entity, diagnosis: Diagnosis, now: int) -> PreemptionResult:
-    """Preemption for a refused Pod that is scheduled alone."""
+    """Choose the node and the victims for a refused single Pod, or return why there are none."""
     pod = policy.state.pods[entity.key]
     spec, never = pod.spec, pod.spec.preemption_policy == "Never"
     # 1. Check that the Pod may evict.
@@ -156,7 +156,7 @@ def preempt_for_pod(policy: Policy, entity: Entity, diagnosis: Diagnosis, now: i
     return _veto_useless_preemption(policy, entity, pods_with_shapes(policy.state, [pod]), found, now)
 
 
-def candidates_for_pod(
+def preemption_candidates_for_pod(
     policy: Policy, entity: Entity, on_node: "UnitsByNode", now: int, order: SparingOrder | None = None
 ) -> PreemptionCandidates:
     """Try the Pod on each node of `on_node` without that node's units, then reprieve what can stay."""
@@ -179,12 +179,12 @@ UnitsByNode: TypeAlias = Mapping[str, Sequence[DisruptionUnit]]
 def _candidates_in_one_pass(
     state: State, usage: NodeUsage, shape: PodShape, on_node: UnitsByNode, order: SparingOrder | None
 ) -> PreemptionCandidates:
-    """`candidates_for_pod` where no rules about other Pods apply.
+    """Find each node's victims for a Pod to which no rules about other Pods apply.
 
     Removing Pods from one node then makes no difference to other nodes. So the units are removed from all
     nodes at once, and the filters run once.
     """
-    remove_units(
+    remove_victims_from_usage(
         state, usage, {unit.name: unit for units in on_node.values() for unit in units}.values(), rules=False
     )
     evaluation = run_filters(usage, shape)
@@ -197,42 +197,43 @@ def _candidates_in_one_pass(
         node, units = names[row], on_node[names[row]]
 
         def can_stay(unit: DisruptionUnit, node: str = node, row: int = row) -> bool:
-            return preemptor_nodes.add_if_fits(
+            return preemptor_nodes.reprieve_if_preemptor_fits(
                 [(pod.spec.shape, row) for pod in unit.pods if pod.node == node]
             )
 
         violators = count_budget_violations(allowed, units)
         candidates.append(
-            NodeWithVictims.of(node, reprieve_in_order(units, violators, can_stay, order), violators)
+            NodeWithVictims.from_victims(
+                node, victims_left_after_reprieve(units, violators, can_stay, order), violators
+            )
         )
     looked_at = np.array([name in on_node for name in names], dtype=np.bool_)
-    return candidates, _count_refusals(evaluation, looked_at)
+    return candidates, _count_refused_nodes_by_reason(evaluation, looked_at)
 
 
 def _candidates_node_by_node(
     state: State, usage: NodeUsage, shape: PodShape, on_node: UnitsByNode, order: SparingOrder | None
 ) -> PreemptionCandidates:
-    """`candidates_for_pod` with rules about other Pods or claims: it clears one node at a time."""
+    """Find each node's victims for a Pod with inter-Pod rules or claims, clearing one node at a time."""
     rules = shape.peer is not None
     candidates = []
     refusals = Counter[str]()
     allowed = budget_allowances(state)
     for node, units in sorted(on_node.items()):
         row = usage.columns.row[node]
-        remove_units(state, usage, units, rules=rules)
+        remove_victims_from_usage(state, usage, units, rules=rules)
         if fits_on_node(usage, shape, row):
             violators = count_budget_violations(allowed, units)
             victims = find_victims(state, usage, units, violators, [(shape, row)], rules=rules, order=order)
-            candidates.append(NodeWithVictims.of(node, victims, violators))
+            candidates.append(NodeWithVictims.from_victims(node, victims, violators))
         else:
             looked_at = np.arange(len(usage)) == row
-            refusals += _count_refusals(run_filters(usage, shape), looked_at)
-        restore_units(state, usage, units, rules=rules)
+            refusals += _count_refused_nodes_by_reason(run_filters(usage, shape), looked_at)
+        restore_victims_to_usage(state, usage, units, rules=rules)
     return candidates, refusals
 
 
-def _count_refusals(evaluation: Evaluation, looked_at: Mask) -> Counter[str]:
-    """Count the nodes `looked_at` that are refused for each reason."""
+def _count_refused_nodes_by_reason(evaluation: Evaluation, looked_at: Mask) -> Counter[str]:
     counts = Counter[str]()
     if evaluation.failed:
         counts[str(evaluation.prefilter)] = int(np.count_nonzero(looked_at))
@@ -255,7 +256,6 @@ def _no_candidate_message(refusals: Counter[str], diagnosis: Diagnosis, looked_a
 
 
 def units_by_node(units: Sequence[DisruptionUnit], nodes: frozenset[str]) -> dict[str, list[DisruptionUnit]]:
-    """The units with a Pod on each of `nodes`, in their order."""
     found: dict[str, list[DisruptionUnit]] = {}
     for unit in units:
         for node in {str(pod.node): None for pod in unit.pods}:
@@ -275,7 +275,7 @@ def _terminating_victims_on(policy: Policy, nodes: set[str], priority: int) -> t
         and pod.key not in state.gpu.setbacks.stuck
         and pod.node in nodes
         and pod.node in state.node_records
-        and unit_priority(state, pod) <= highest
+        and priority_as_victim(state, pod) <= highest
     ]
     return tuple(sorted(ending, key=lambda pod: pod.arrival))
 

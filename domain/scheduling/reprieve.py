@@ -35,7 +35,9 @@ SparingOrder: TypeAlias = Callable[[Collection[DisruptionUnit]], Sequence[Disrup
 """Sorts units into the order in which they get their chance to stay."""
 
 
-def remove_units(state: State, usage: NodeUsage, units: Collection[DisruptionUnit], *, rules: bool) -> None:
+def remove_victims_from_usage(
+    state: State, usage: NodeUsage, units: Collection[DisruptionUnit], *, rules: bool
+) -> None:
     """Take the Pods of `units` off their nodes. `rules` is whether rules about other Pods apply."""
     for shape, by_row in _count_by_shape_and_row(state, usage, units, rules=rules):
         usage.forget_all(by_row, shape)
@@ -44,8 +46,9 @@ def remove_units(state: State, usage: NodeUsage, units: Collection[DisruptionUni
             usage.claims.remove_pod(pod, row)
 
 
-def restore_units(state: State, usage: NodeUsage, units: Collection[DisruptionUnit], *, rules: bool) -> None:
-    """Undo `remove_units`."""
+def restore_victims_to_usage(
+    state: State, usage: NodeUsage, units: Collection[DisruptionUnit], *, rules: bool
+) -> None:
     for shape, by_row in _count_by_shape_and_row(state, usage, units, rules=rules):
         usage.assume_all(list(by_row.elements()), shape)
     if usage.claims is not None:
@@ -63,7 +66,6 @@ def _pods_with_volumes(usage: NodeUsage, units: Iterable[DisruptionUnit]) -> lis
 def _count_by_shape_and_row(
     state: State, usage: NodeUsage, units: Iterable[DisruptionUnit], *, rules: bool
 ) -> list[tuple[PodShape, Counter[int]]]:
-    """The shapes of the Pods of `units`, and how many of each are on each row."""
     rows = usage.columns.row
     alike: dict[SchedulingSpec | tuple[SchedulingSpec, bool], list[Pod]] = {}
     for unit in units:
@@ -92,38 +94,37 @@ class PreemptorNodes:
         free: dict[int, list[int]] = {}
         for shape, row in placed:
             spare = self._left.setdefault(row, {})
-            for column, amount in self._checked_requests(shape):
-                if shape.from_devices and not usage.is_limited_at(shape, column, row):
+            for column, amount in self._requests_if_filter_enabled(shape):
+                if shape.from_devices and not usage.is_resource_enforced_at(shape, column, row):
                     continue
                 if column not in free:
                     free[column] = usage.free(column).tolist()
                 spare[column] = spare.get(column, free[column][row]) - amount
-            if ports := self._checked_host_ports(shape):
+            if ports := self._host_ports_if_filter_enabled(shape):
                 taken = self._ports.setdefault(row, [])
                 self._clash |= ports_conflict(ports, taken)
                 taken.extend(ports)
         self._names = {usage.names[row] for row in self._left}
 
-    def fits_all(self) -> bool:
-        """Whether the preemptor's Pods fit all at once."""
+    def all_preemptor_pods_fit(self) -> bool:
         return not self._clash and all(left >= 0 for spare in self._left.values() for left in spare.values())
 
-    def has_pod_of(self, unit: DisruptionUnit) -> bool:
-        """Whether a Pod of `unit` is on one of these nodes."""
+    def hosts_pod_of_unit(self, unit: DisruptionUnit) -> bool:
         return unit.has_pod_on(self._names)
 
-    def add_if_fits(self, pods: ShapesOnRows) -> bool:
-        """Add `pods` if the preemptor's Pods then still fit, and return whether they do."""
+    def reprieve_if_preemptor_fits(self, pods: ShapesOnRows) -> bool:
         left: dict[int, dict[int, int]] = {}
         for shape, row in pods:
             if row not in self._left:
                 continue
-            if (ports := self._checked_host_ports(shape)) and ports_conflict(ports, self._ports.get(row, ())):
+            if (ports := self._host_ports_if_filter_enabled(shape)) and ports_conflict(
+                ports, self._ports.get(row, ())
+            ):
                 return False
             spare = left.get(row)
             if spare is None:
                 spare = left[row] = self._left[row].copy()
-            for column, amount in self._checked_requests(shape):
+            for column, amount in self._requests_if_filter_enabled(shape):
                 if column in spare:
                     spare[column] -= amount
                     if spare[column] < 0:
@@ -131,27 +132,25 @@ class PreemptorNodes:
         self._left.update(left)
         return True
 
-    def remove(self, pods: ShapesOnRows) -> None:
-        """Undo `add_if_fits`."""
+    def undo_reprieve(self, pods: ShapesOnRows) -> None:
         for shape, row in pods:
             spare = self._left.get(row, {})
-            for column, amount in self._checked_requests(shape):
+            for column, amount in self._requests_if_filter_enabled(shape):
                 if column in spare:
                     spare[column] += amount
 
-    def _checked_requests(self, shape: PodShape) -> list[tuple[int, int]]:
+    def _requests_if_filter_enabled(self, shape: PodShape) -> list[tuple[int, int]]:
         """Return the requests of a Pod of `shape` by column; none if no filter checks them."""
-        asked = self._asked.get(shape)
-        if asked is None:
-            usage, asked = self._usage, []
+        requests = self._asked.get(shape)
+        if requests is None:
+            usage, requests = self._usage, []
             if usage.profile.checks_resources:
                 ask = usage.request_vector(shape)
-                asked = [(usage.columns.column[PODS], 1), *ask.columns, *ask.if_offered]
-            self._asked[shape] = asked
-        return asked
+                requests = [(usage.columns.column[PODS], 1), *ask.columns, *ask.if_offered]
+            self._asked[shape] = requests
+        return requests
 
-    def _checked_host_ports(self, shape: PodShape) -> Sequence[HostPort]:
-        """The host ports of a Pod of `shape`; none if no filter looks at them."""
+    def _host_ports_if_filter_enabled(self, shape: PodShape) -> Sequence[HostPort]:
         return shape.host_ports if self._usage.profile.checks_ports else ()
 
 
@@ -168,26 +167,24 @@ class PreemptorPods:
         self._added: list[tuple[PodShape, int]] = []
 
     def is_affected_by(self, peer: Peer) -> bool:
-        """Whether a Pod like `peer` changes the topology counts of a Pod of the preemptor."""
         return any(topology_counts.is_affected_by(peer) for topology_counts in self._counts.values())
 
-    def add_if_fits(self, pods: ShapesOnRows) -> bool:
-        """Add `pods` if the preemptor's Pods then still fit, and return whether they do."""
+    def reprieve_if_preemptor_fits(self, pods: ShapesOnRows) -> bool:
         for shape, row in pods:
             self._usage.assume(row, shape)
-        if self.all_fit():
+        if self.all_preemptor_pods_fit():
             self._added += pods
             return True
         for shape, row in pods:
             self._usage.forget(row, shape)
         return False
 
-    def remove_added_pods(self) -> None:
+    def remove_reprieved_pods(self) -> None:
         for shape, row in self._added:
             self._usage.forget(row, shape)
         self._added.clear()
 
-    def all_fit(self) -> bool:
+    def all_preemptor_pods_fit(self) -> bool:
         """Whether the preemptor's Pods fit, each beside those placed before it."""
         fitting = list(takewhile(self._assume_if_fits, self._placed))
         for shape, row in fitting:
@@ -227,7 +224,9 @@ class PreemptorClaims:
         rows = {each for pod, row in pods for each in (row, *self._rivals.get(pod, ()))}
         return [(pod, row) for row in sorted(rows) for pod in self._on_row.get(row, ())]
 
-    def add_if_fits(self, unit: DisruptionUnit, other_checks: Callable[[DisruptionUnit], bool]) -> bool:
+    def reprieve_if_preemptor_fits(
+        self, unit: DisruptionUnit, other_checks: Callable[[DisruptionUnit], bool]
+    ) -> bool:
         """Add `unit`, if the preemptor's Pods then still fit and `other_checks` agree; whether it was."""
         affected, pods = self.pods_affected_by(unit), _pods_with_volumes(self._usage, [unit])
         before = self._count_fitting(affected)  # not always all: Pods of a PodGroup that failed count, too
@@ -282,43 +281,50 @@ def find_victims(
     peers = PreemptorPods(usage, placed) if rules else None
     # 1. No unit can stay if the preemptor's Pods do not fit all at once. That can happen, since the Pods of a
     # PodGroup that failed count as placed, too.
-    if not nodes.fits_all() or (peers is not None and not peers.all_fit()):
+    if not nodes.all_preemptor_pods_fit() or (peers is not None and not peers.all_preemptor_pods_fit()):
         return sorted(units, key=DisruptionUnit.importance_key)
     affected = set() if peers is None else _units_affecting_pod_rules(state, units, peers)
 
     def can_stay(unit: DisruptionUnit) -> bool:
         pods = _shapes_and_rows(state, usage, unit, rules=rules)
-        if not nodes.add_if_fits(pods):
+        if not nodes.reprieve_if_preemptor_fits(pods):
             return False
-        if peers is None or unit.name not in affected or peers.add_if_fits(pods):
+        if peers is None or unit.name not in affected or peers.reprieve_if_preemptor_fits(pods):
             return True
-        nodes.remove(pods)
+        nodes.undo_reprieve(pods)
         return False
 
     # 2. Only units that share a node, a rule or a volume with the preemptor can be in its way.
     relevant = [
         unit
         for unit in units
-        if nodes.has_pod_of(unit)
+        if nodes.hosts_pod_of_unit(unit)
         or (affected and unit.name in affected)
         or (claims and claims.pods_affected_by(unit))
     ]
     # 3. Add these units back one by one. A unit is a victim if the preemptor would not fit beside it.
-    victims = reprieve_in_order(
-        relevant, violators, partial(claims.add_if_fits, other_checks=can_stay) if claims else can_stay, order
+    victims = victims_left_after_reprieve(
+        relevant,
+        violators,
+        partial(claims.reprieve_if_preemptor_fits, other_checks=can_stay) if claims else can_stay,
+        order,
     )
     if peers is not None:
-        peers.remove_added_pods()
+        peers.remove_reprieved_pods()
     return victims
 
 
 def _units_affecting_pod_rules(
     state: State, units: Iterable[DisruptionUnit], peers: PreemptorPods
 ) -> set[str]:
-    return {unit.name for unit in units if any(peers.is_affected_by(state.peer_of(pod)) for pod in unit.pods)}
+    return {
+        unit.name
+        for unit in units
+        if any(peers.is_affected_by(state.affinity_peer_of(pod)) for pod in unit.pods)
+    }
 
 
-def reprieve_in_order(
+def victims_left_after_reprieve(
     units: Iterable[DisruptionUnit],
     violators: Collection[str],
     can_stay: Callable[[DisruptionUnit], bool],
@@ -337,7 +343,6 @@ def reprieve_in_order(
 def _shapes_and_rows(
     state: State, usage: NodeUsage, unit: DisruptionUnit, *, rules: bool = False
 ) -> ShapesOnRows:
-    """The Pods of `unit` that are on nodes of `usage`, with their rows."""
     rows = usage.columns.row
     return [
         (current_shape(state, pod, rules=rules), rows[pod.node])

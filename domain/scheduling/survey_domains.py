@@ -8,7 +8,7 @@ members are placed for real only in the domain that is chosen.
 
 The sums are a cache (`PodCapacity`), which follows the nodes that have changed. So groups after the first one
 cost about one trial, not one for each domain. A group whose members differ in shape is tried in all
-domains at once (`fill_domains`).
+domains at once (`try_all_domains_at_once`).
 """
 
 from collections.abc import Sequence
@@ -20,9 +20,9 @@ from msgspec.structs import replace
 from numpy.typing import NDArray
 
 from ganger.domain.kube import messages as texts
-from ganger.domain.kube.messages import fit_error_text
+from ganger.domain.kube.messages import no_nodes_available_text
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.resources import PODS, insufficient_text, to_stored_amount
+from ganger.domain.kube.resources import PODS, insufficient_text, to_int64_or_text
 from ganger.domain.log.events import PlacementFinding
 from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.filter import feasible_nodes, run_filters
@@ -42,8 +42,10 @@ _MAX_UPDATED_SINGLY: Final = 64
 
 
 class PredictedOutcome(NamedTuple):
-    """How a group would come out: the members `placed` if it succeeds, the numbers of its last quorum check,
-    and whether it was refused because a member did not fit (`misfit`)."""
+    """A group's predicted result: the members `placed` on success, and its last quorum check's numbers.
+
+    `misfit` is whether it was refused because a member did not fit.
+    """
 
     succeeded: bool
     placed: int
@@ -79,7 +81,7 @@ class PodCapacity(NodeCache):
         )
         self._by_domain: Numbers = self._domains.sum_by_domain(self._by_node).astype(np.int64, copy=False)
 
-    def _update(self, usage: NodeUsage, touched: list[int]) -> None:
+    def _recompute_rows(self, usage: NodeUsage, touched: list[int]) -> None:
         if len(touched) > _MAX_UPDATED_SINGLY:
             self._recount_all_nodes(usage)
             return
@@ -107,17 +109,17 @@ class DomainSurvey(NamedTuple):
         return self.pod_capacity.by_node(self.members)
 
 
-def can_survey(branch: GroupToTry) -> bool:
+def can_predict_by_counting(branch: GroupToTry) -> bool:
     """Whether the number of Pods that fit in a domain decides how `branch` comes out there."""
-    shape = branch.sole_shape()
+    shape = branch.shape_shared_by_all_members()
     if shape is None or shape.peer is not None or shape.host_ports or shape.claimant:
         return False
     return all(below.group.topology_key is None for child in branch.children for below in child.walk_groups())
 
 
-def survey_all_domains(branch: GroupToTry, usage: NodeUsage, key: str) -> DomainSurvey:
-    """Predict the outcome of `branch`, which must pass `can_survey`, in each domain of `key`."""
-    shape = branch.sole_shape()
+def predict_outcome_per_domain(branch: GroupToTry, usage: NodeUsage, key: str) -> DomainSurvey:
+    """Predict the outcome of `branch`, which must pass `can_predict_by_counting`, in each domain of `key`."""
+    shape = branch.shape_shared_by_all_members()
     assert shape is not None
     domains = usage.columns.domains(key)
     members = sum(1 for _ in branch.all_members())
@@ -172,7 +174,7 @@ def _predict_composite(branch: GroupToTry, places: int) -> PredictedOutcome:
 # To try one domain after the other costs a pass over the members for each. But domains have no node in
 # common. So one node usage can have the members that are placed in all of them, and each step assumes the
 # next member on the best node of *every* domain. The result in each domain is that of trying it alone, as
-# long as scores depend on the resources of each node only (`can_fill_domains`).
+# long as scores depend on the resources of each node only (`can_try_all_domains_at_once`).
 
 
 class FilledDomains(NamedTuple):
@@ -187,12 +189,12 @@ class FilledDomains(NamedTuple):
     asked: AmountArray
 
 
-def can_fill_domains(branch: GroupToTry, usage: NodeUsage) -> bool:
+def can_try_all_domains_at_once(branch: GroupToTry, usage: NodeUsage) -> bool:
     """Whether `branch` is a PodGroup for which only the resources of nodes decide where members go."""
     if (
         not branch.is_leaf
         or branch.leader_subgroups
-        or (branch.needed and branch.sole_shape() is None)
+        or (branch.needed and branch.shape_shared_by_all_members() is None)
         or any(pod.nominated is not None for pod, _ in branch.members)
     ):
         return False
@@ -202,8 +204,8 @@ def can_fill_domains(branch: GroupToTry, usage: NodeUsage) -> bool:
     return all(node_eligibility(usage, shape).indifferent for shape in shapes)
 
 
-def fill_domains(branch: GroupToTry, usage: NodeUsage, key: str) -> FilledDomains:
-    """Try `branch`, which must pass `can_fill_domains`, in all domains of `key` at once."""
+def try_all_domains_at_once(branch: GroupToTry, usage: NodeUsage, key: str) -> FilledDomains:
+    """Try `branch`, which must pass `can_try_all_domains_at_once`, in all domains of `key` at once."""
     domains = usage.columns.domains(key)
     inside = usage.copy()
     minimum, members = branch.group.min_count, branch.members
@@ -244,7 +246,7 @@ def _place_in_each_domain(
         if not fits.any():
             return taken
         rows = domains.rows[last - best[fits] % (last + 1)]
-        usage.assume_each(rows, shape)
+        usage.assume_one_pod_per_row(rows, shape)
         taken += fits
         open_[rows] = usage.count_fitting_pods(shape, rows, limit=1) > 0
         points[rows] = score_by_usage(usage, shape, rows)
@@ -278,7 +280,7 @@ def shortfall_finding(
     resource = _resources_by_reason(shape).get(reason)
     if resource is None:
         return finding
-    return _with_shortage(
+    return _with_resource_shortage(
         finding,
         resource,
         _minimum_request(branch, resource),
@@ -294,7 +296,7 @@ def shortfall_findings(
     reasons = _top_reason_by_domain(usage, domain_survey, nodes)
     resources = _resources_by_reason(domain_survey.shape)
     short = {reason: resources[reason] for reason in dict.fromkeys(reasons) if reason in resources}
-    asked = {reason: _minimum_request(branch, resource) for reason, resource in short.items()}
+    minimum_requests = {reason: _minimum_request(branch, resource) for reason, resource in short.items()}
     free = {
         reason: domain_survey.domains.sum_by_domain(
             _free_on_eligible_nodes(usage, domain_survey.shape, resource)
@@ -312,14 +314,17 @@ def shortfall_findings(
             scheduled=tally.scheduled,
         )
         if reason in short:
-            finding = _with_shortage(finding, short[reason], asked[reason], free[reason][number])
+            finding = _with_resource_shortage(
+                finding, short[reason], minimum_requests[reason], free[reason][number]
+            )
         findings.append(finding)
     return tuple(findings)
 
 
-def _with_shortage(finding: PlacementFinding, resource: str, asked: int, free: int) -> PlacementFinding:
-    """Return `finding` with the amounts of `resource`, of which too little is free."""
-    return replace(finding, resource=resource, asked=to_stored_amount(asked), free=to_stored_amount(free))
+def _with_resource_shortage(
+    finding: PlacementFinding, resource: str, asked: int, free: int
+) -> PlacementFinding:
+    return replace(finding, resource=resource, asked=to_int64_or_text(asked), free=to_int64_or_text(free))
 
 
 def _quorum_failure_text(branch: GroupToTry, tally: PredictedOutcome) -> str | None:
@@ -357,15 +362,17 @@ def _resources_by_reason(shape: PodShape) -> dict[str, str]:
     }
 
 
-def _top_reason_by_domain(usage: NodeUsage, found: DomainSurvey, nodes: Sequence[int]) -> list[str]:
+def _top_reason_by_domain(usage: NodeUsage, survey: DomainSurvey, nodes: Sequence[int]) -> list[str]:
     """The most frequent reason in each domain, once as many Pods as fit are there."""
-    evaluation = run_filters(usage.copy_with_pods(found.members_fitting_by_node(), found.shape), found.shape)
+    evaluation = run_filters(
+        usage.copy_with_pods(survey.members_fitting_by_node(), survey.shape), survey.shape
+    )
     if evaluation.prefilter is not None:
-        return [fit_error_text(count, {}, evaluation.prefilter) for count in nodes]
+        return [no_nodes_available_text(count, {}, evaluation.prefilter) for count in nodes]
     counts: dict[str, AmountArray] = {}
     for verdict in evaluation.verdicts:
         for reason, mask in verdict.reasons.items():
-            counts[reason] = counts.get(reason, 0) + found.domains.sum_by_domain(mask.astype(np.int64))
+            counts[reason] = counts.get(reason, 0) + survey.domains.sum_by_domain(mask.astype(np.int64))
     if not counts:  # no filter refuses a Pod: there are too few Pods or groups
         return [""] * len(nodes)
     reasons = sorted(counts)

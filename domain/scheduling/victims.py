@@ -82,16 +82,15 @@ def never_preempts(state: State, entity: Entity, pods: Iterable[Pod]) -> bool:
     return pods_decide and any(pod.spec.preemption_policy == "Never" for pod in pods)
 
 
-def unit_priority(state: State, pod: Pod) -> int:
-    """The priority at which `pod` can be a victim."""
-    rank = None if pod.group is None else _group_rank(state, pod.group)
+def priority_as_victim(state: State, pod: Pod) -> int:
+    """Return the priority of the root group of `pod`, or its own if it has no group."""
+    rank = None if pod.group is None else _root_priority_and_whole_group(state, pod.group)
     return pod.spec.priority if rank is None else rank.priority
 
 
-def subject_of(state: State, unit: DisruptionUnit) -> str:
-    """The subject of the Pod or the group that `unit` belongs to as a whole."""
+def pod_or_group_subject_of(state: State, unit: DisruptionUnit) -> str:
     first = unit.pods[0]
-    rank = None if first.group is None else _group_rank(state, first.group)
+    rank = None if first.group is None else _root_priority_and_whole_group(state, first.group)
     if rank is not None and rank.whole is not None:
         return rank.whole.subject
     return first.subject if len(unit.pods) == 1 else state.entity_name(first)
@@ -115,7 +114,7 @@ def count_budget_violations(allowed: Allowances, units: Iterable[DisruptionUnit]
     broken: dict[str, int] = {}
     for unit in sorted(units, key=DisruptionUnit.importance_key):
         for pod in unit.pods:
-            charged = [budget.key for budget in charged_budgets(budgets, pod)]
+            charged = [budget.key for budget in budgets_charged_by_eviction(budgets, pod)]
             for key in charged:
                 disruptions_left[key] -= 1
             if any(disruptions_left[key] < 0 for key in charged):
@@ -123,7 +122,7 @@ def count_budget_violations(allowed: Allowances, units: Iterable[DisruptionUnit]
     return broken
 
 
-def charged_budgets(budgets: Sequence[DisruptionBudget], pod: Pod) -> Iterator[DisruptionBudget]:
+def budgets_charged_by_eviction(budgets: Sequence[DisruptionBudget], pod: Pod) -> Iterator[DisruptionBudget]:
     for budget in budgets:
         counted = budget.observed is not None and pod.name in budget.observed.disrupted
         if not counted and budget.protects(pod):
@@ -137,7 +136,7 @@ class _GroupRank(NamedTuple):
     whole: Group | None
 
 
-def _group_rank(state: State, group: str) -> _GroupRank | None:
+def _root_priority_and_whole_group(state: State, group: str) -> _GroupRank | None:
     """The rank of the Pods that name the PodGroup `group`; None if the group does not exist.
 
     If an ancestor is missing, the highest group below the gap counts as the root.
@@ -158,7 +157,7 @@ def _disruption_units(state: State, below: int) -> Iterator[DisruptionUnit]:
         if pod.node not in nodes or pod.phase in TERMINAL_PHASES:
             continue
         if pod.group is not None and pod.group not in ranks:
-            ranks[pod.group] = _group_rank(state, pod.group)
+            ranks[pod.group] = _root_priority_and_whole_group(state, pod.group)
         rank = ranks[pod.group]
         priority = pod.spec.priority if rank is None else rank.priority
         if priority >= below:
@@ -172,7 +171,7 @@ def _disruption_units(state: State, below: int) -> Iterator[DisruptionUnit]:
 
 def whole_group_unit(state: State, group: Group, priority: int) -> DisruptionUnit:
     kind = UnitKind.GROUP if group.kind == POD_GROUP else UnitKind.COMPOSITE
-    return DisruptionUnit(kind, priority, tuple(state.bound_below(group.kind, group.key)))
+    return DisruptionUnit(kind, priority, tuple(state.bound_pods_below(group.kind, group.key)))
 
 
 def _start_time_or_latest(pod: Pod) -> int:

@@ -9,13 +9,13 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.queue import Entity, RefusedRequest
-from ganger.domain.state.refused import Demand
+from ganger.domain.state.refused_entities import Demand
 from ganger.domain.state.state import State
 
 
-def asks_of(state: State, entity: Entity, *, is_refused: bool = True) -> RefusedRequest:
-    """Return what `entity` asks for, without its Pods that are being deleted."""
-    shapes = [pod.spec.shape for pod in state.pending_of(entity) if pod.deletion is None]
+def refused_request_of(state: State, entity: Entity, *, is_refused: bool = True) -> RefusedRequest:
+    """Return the Pod shapes, count and topology that `entity` requests, without Pods being deleted."""
+    shapes = [pod.spec.shape for pod in state.pending_pods_of(entity) if pod.deletion is None]
     demand = demand_of(state, entity) if state.queue.by_demand and is_refused else None
     return RefusedRequest(
         tuple(dict.fromkeys(shapes)), len(shapes), _child_topology_keys(state, entity), demand
@@ -24,7 +24,7 @@ def asks_of(state: State, entity: Entity, *, is_refused: bool = True) -> Refused
 
 def demand_of(state: State, entity: Entity) -> Demand | None:
     """The least that `entity` needs for an attempt to bind a Pod; None if it cannot be tried."""
-    pods = [pod for pod in state.pending_of(entity) if pod.deletion is None]
+    pods = [pod for pod in state.pending_pods_of(entity) if pod.deletion is None]
     if entity.gate is not None or not pods:
         return None
     needed, key = 1, None
@@ -47,7 +47,6 @@ def count_missing_pods(state: State, tree: Tree) -> int:
 
 
 def _child_topology_keys(state: State, entity: Entity) -> tuple[str, ...]:
-    """The labels of the topology constraints below the root of `entity`."""
     if entity.is_pod or entity.kind == POD_GROUP or state.group_of(entity.name) is None:
         return ()
     _, *below = state.tree_of(entity).groups()
@@ -56,5 +55,4 @@ def _child_topology_keys(state: State, entity: Entity) -> tuple[str, ...]:
 
 @lru_cache(maxsize=1024)
 def _without_score_fields(shape: PodShape) -> PodShape:
-    """`shape` without the fields that only scores read."""
     return msgspec.structs.replace(shape, images=(), preferred=())

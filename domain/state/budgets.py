@@ -37,7 +37,6 @@ class DisruptionBudget(msgspec.Struct, frozen=True, gc=False, array_like=True):
         return self.key.partition("/")[0]
 
     def protects(self, pod: Pod) -> bool:
-        """Whether evicting `pod` counts against this budget."""
         if not self.selector or pod.namespace != self.namespace:
             return False
         return selects_labels(self.selector, dict(pod.labels))
@@ -74,13 +73,12 @@ def compute_budget_status(budget: DisruptionBudget, pods: Mapping[str, Pod]) -> 
     Expected are the Pods that have not ended; healthy are those of them that run and are not being
     deleted. Percentages are rounded up.
     """
-    return budget_status_among(
+    return budget_status_from_expected_pods(
         budget, [pod for pod in pods.values() if not pod.terminal and budget.protects(pod)]
     )
 
 
-def budget_status_among(budget: DisruptionBudget, expected: Sequence[Pod]) -> BudgetCounts:
-    """Compute the status of `budget` from the Pods that it is known to expect."""
+def budget_status_from_expected_pods(budget: DisruptionBudget, expected: Sequence[Pod]) -> BudgetCounts:
     healthy = sum(1 for pod in expected if pod.phase == "Running" and pod.deletion is None)
     if budget.max_unavailable is not None:
         desired = max(0, len(expected) - _resolve_int_or_percent(budget.max_unavailable, len(expected)))

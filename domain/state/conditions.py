@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.messages import FITTED_PREFIX
 from ganger.domain.log.events import FILTER_FAILED, Advised, GroupAttempted
-from ganger.domain.state.group_forest import MAX_TREE_LEVELS, Chain, Flaw
+from ganger.domain.state.group_forest import MAX_TREE_LEVELS, ParentChain, ParentChainFlaw
 from ganger.domain.state.objects import POD_GROUP, Pod, StatusCondition
 from ganger.domain.state.queue import OWN_PLUGIN, Entity
 from ganger.domain.state.state import State
@@ -23,7 +23,7 @@ def pod_condition_messages(findings: GroupAttempted | Advised) -> Iterator[tuple
     """Yield groups of Pod keys with the reason and message of their condition. Skipped Pods get none."""
     prefix = "" if findings.outcome == "waitingOnPreemption" else FITTED_PREFIX
     for found in findings.groups:
-        yield found.untried, condition_reason(found.status), found.text
+        yield found.untried, condition_reason_for_status(found.status), found.text
         yield found.fitted, UNSCHEDULABLE, prefix + found.message
     for shape in findings.shapes:
         yield shape.pods, SCHEDULER_ERROR if findings.fault == FILTER_FAILED else UNSCHEDULABLE, shape.message
@@ -42,21 +42,22 @@ def set_failed_binding_condition(state: State, pod: Pod, message: str, position:
     )
 
 
-def condition_reason(status: str) -> str:
+def condition_reason_for_status(status: str) -> str:
     return SCHEDULER_ERROR if status == "Error" else UNSCHEDULABLE
 
 
-def write_conditions(state: State, attempt: GroupAttempted, position: int) -> None:
-    """Set the conditions that follow from an attempt."""
+def set_conditions_after_attempt(state: State, attempt: GroupAttempted, position: int) -> None:
     at = attempt.at
-    for found in attempt.groups:
-        group = state.group_of(found.group)
+    for group_result in attempt.groups:
+        group = state.group_of(group_result.group)
         if group is not None and not (group.condition is not None and group.condition.status == "True"):
             before = group.condition
-            if found.status == "Success":
+            if group_result.status == "Success":
                 group.condition = StatusCondition("True", "Scheduled", "", at)
             else:
-                group.condition = _false_condition(before, condition_reason(found.status), found.message, at)
+                group.condition = _false_condition(
+                    before, condition_reason_for_status(group_result.status), group_result.message, at
+                )
             if group.condition != before:
                 group.revision = position
     for keys, reason, message in pod_condition_messages(attempt):
@@ -92,15 +93,14 @@ def _false_condition(
 # schedules a real cluster, the Pods have the condition at once: nothing else shows their owner why they wait.
 
 
-def describe_chain_flaw(chain: Chain) -> str:
-    """Describe why `chain` does not lead to a root group."""
+def describe_broken_parent_chain(chain: ParentChain) -> str:
     match chain.flaw:
-        case Flaw.MISSING:
+        case ParentChainFlaw.MISSING:
             assert chain.missing is not None
             kind, _, key = chain.missing.partition("/")
             called = "pod group" if kind == POD_GROUP else "composite pod group"
             return f"{called} {key} not found in workload forest"
-        case Flaw.RING:
+        case ParentChainFlaw.RING:
             names = [group.name for group in chain.groups]
             return f"cycle detected in hierarchy: {' -> '.join([*names, str(chain.groups[-1].parent)])}"
         case _:
@@ -120,7 +120,7 @@ def incomplete_tree_condition(state: State, entity: Entity, pod: Pod) -> StatusC
     text = (
         entity.gate.text
         if entity.gate.plugin == OWN_PLUGIN
-        else describe_chain_flaw(state.chain_to_root(pod.group))
+        else describe_broken_parent_chain(state.chain_to_root(pod.group))
     )
     before = pod.condition
     same = before is not None and before.status == "False"

@@ -15,7 +15,7 @@ from ganger.domain.kube.job_indexes import JOB_NAME
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.state.time_limits import Limit, job_time_limit
+from ganger.domain.state.time_limits import TimeLimit, job_time_limit
 
 
 def deadline_of(state: State, pod: Pod, now: int) -> int | None:
@@ -31,7 +31,7 @@ def deadline_of(state: State, pod: Pod, now: int) -> int | None:
     return None if first is None or first < now else first
 
 
-def latest_end(state: State, pods: Iterable[Pod], now: int) -> int | None:
+def latest_deadline(state: State, pods: Iterable[Pod], now: int) -> int | None:
     """Return the latest deadline among `pods`; None if one of them has none, or if there are no Pods."""
     ends = []
     for pod in pods:
@@ -44,7 +44,7 @@ def latest_end(state: State, pods: Iterable[Pod], now: int) -> int | None:
 def deadline_sort_key(state: State, pods: Sequence[Pod]) -> tuple[bool, bool, int]:
     """Return the sort key for the job of `pods`: first the jobs whose Pods all run, by their deadline."""
     alive = [pod for pod in pods if not pod.terminal]
-    end = latest_end(state, alive, state.at)
+    end = latest_deadline(state, alive, state.at)
     return any(pod.node is None for pod in alive), end is None, end or 0
 
 
@@ -53,22 +53,21 @@ def max_run_seconds(state: State, pod: Pod) -> int | None:
     return min((limit.seconds for limit in _time_limits_of(state, pod, state.at)), default=None)
 
 
-def limits_revision(state: State) -> object:
-    """A value that differs after each change of the limit of a Job or a Workload."""
+def time_limits_revision(state: State) -> object:
     return state.time_limits.revision
 
 
-def _time_limits_of(state: State, pod: Pod, now: int) -> Iterator[Limit]:
+def _time_limits_of(state: State, pod: Pod, now: int) -> Iterator[TimeLimit]:
     if pod.spec.deadline_s is not None:
         started = None if pod.node is None else pod.started_us  # a failed binding leaves the old start
-        yield Limit(now if started is None else started, pod.spec.deadline_s)
+        yield TimeLimit(now if started is None else started, pod.spec.deadline_s)
     if not state.read_objects:
         return
     name = dict(pod.labels).get(JOB_NAME)
     if name and (of_job := job_time_limit(state.read_objects, f"{pod.namespace}/{name}")):
         start, seconds = of_job
         # The controller takes the start before it makes Pods, but writes it afterwards.
-        yield Limit(pod.created_us if start is None else start, seconds)
-    if limits := state.time_limits.workload_limits():
+        yield TimeLimit(pod.created_us if start is None else start, seconds)
+    if limits := state.time_limits.workload_limits_by_subject():
         subjects = (f"PodGroup/{pod.group}", f"Job/{pod.namespace}/{name}", pod.subject)
         yield from (limits[each] for each in subjects if each in limits)

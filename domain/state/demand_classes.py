@@ -20,8 +20,8 @@ from typing import Final, NamedTuple, TypeAlias
 from msgspec.structs import replace
 
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.resources import CPU, EPHEMERAL_STORAGE, MEMORY, to_stored_amount
-from ganger.domain.state.refused import NAMESPACE, Demand, EntityQueue, SortKey
+from ganger.domain.kube.resources import CPU, EPHEMERAL_STORAGE, MEMORY, to_int64_or_text
+from ganger.domain.state.refused_entities import NAMESPACE, Demand, EntityQueue, SortKey
 
 _ROUNDED: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
 
@@ -29,7 +29,7 @@ Head: TypeAlias = tuple[SortKey, str, Demand]
 """The first entry of a bucket, and the demand of that bucket."""
 
 
-class Partition(NamedTuple):
+class QueuePartition(NamedTuple):
     """The sort fields that rank the entities of a class before their age. Most namespaces have one."""
 
     namespace: str
@@ -38,12 +38,12 @@ class Partition(NamedTuple):
 
 
 class DemandClass:
-    """The buckets of the demands that have the same `rounded` demand. No bucket is empty."""
+    """Waiting entities whose demands round down to `rounded`, in a non-empty bucket for each demand."""
 
     def __init__(self, rounded: Demand) -> None:
         self.rounded = rounded
-        self.lines: dict[Demand, dict[Partition, EntityQueue]] = {}
-        self.heads: dict[Partition, list[Head]] = {}
+        self.lines: dict[Demand, dict[QueuePartition, EntityQueue]] = {}
+        self.heads: dict[QueuePartition, list[Head]] = {}
 
     def copy(self) -> "DemandClass":
         other = DemandClass(self.rounded)
@@ -53,8 +53,7 @@ class DemandClass:
         return other
 
     @property
-    def least_demand(self) -> Demand:
-        """A demand that asks for no more than any demand of the class."""
+    def lower_bound_demand(self) -> Demand:
         return next(iter(self.lines)) if len(self.lines) == 1 else self.rounded
 
     def entity_names(self) -> Iterator[str]:
@@ -62,7 +61,7 @@ class DemandClass:
 
     def entities_in_order(
         self,
-        part: Partition,
+        part: QueuePartition,
         takes: Callable[[Demand], bool],
         as_long_as: Callable[[str], bool] | None = None,
     ) -> Iterator[tuple[SortKey, str]]:
@@ -116,7 +115,7 @@ class DemandClass:
 
 
 class DemandClasses:
-    """`by_rounded` has the classes by their rounded demands. No class is empty."""
+    """An index of the waiting entities by their rounded demand. No class in it is empty."""
 
     def __init__(self) -> None:
         self.by_rounded: dict[Demand, DemandClass] = {}
@@ -149,14 +148,14 @@ class DemandClasses:
                 del self.by_rounded[rounded]
 
 
-def _partition_of(order: SortKey) -> Partition:
-    return Partition(order[NAMESPACE], order[1], order[2])
+def _partition_of(order: SortKey) -> QueuePartition:
+    return QueuePartition(order[NAMESPACE], order[1], order[2])
 
 
 @lru_cache(maxsize=1024)
 def _round_down_shape(shape: PodShape) -> PodShape:
     requests = tuple(
-        (name, to_stored_amount(1 << (int(amount).bit_length() - 1)) if name in _ROUNDED else amount)
+        (name, to_int64_or_text(1 << (int(amount).bit_length() - 1)) if name in _ROUNDED else amount)
         for name, amount in shape.requests
     )
     return replace(shape, requests=requests, scored_cpu=0, scored_memory=0)

@@ -9,9 +9,9 @@ from collections.abc import Iterable
 from typing import Final
 
 from ganger.domain.kube.messages import pod_skipped_text
-from ganger.domain.state.conditions import describe_chain_flaw
-from ganger.domain.state.gpu.minimum import followers_complete_minimum, is_below_task_minimum
-from ganger.domain.state.group_forest import Chain
+from ganger.domain.state.conditions import describe_broken_parent_chain
+from ganger.domain.state.gpu.minimum import has_minimum_with_followers, is_below_task_minimum
+from ganger.domain.state.group_forest import ParentChain
 from ganger.domain.state.objects import POD_GROUP, EntityPendingPods, Group, Pod
 from ganger.domain.state.queue import OWN_PLUGIN, Lane, QueueGate
 from ganger.domain.state.state import State
@@ -48,7 +48,7 @@ def gate_of_group(
             text := invalid_minimum_message(map(state.pods.__getitem__, waiting.pending))
         ):
             return QueueGate(Lane.INCOMPLETE, OWN_PLUGIN, text)
-        if state.schedules and (text := _invalid_size_message(oldest)):
+        if state.schedules and (text := _invalid_lws_size_message(oldest)):
             return QueueGate(Lane.INCOMPLETE, OWN_PLUGIN, text)
         return _incomplete_tree_gate(state.chain_to_root(oldest.group))
     # 3. The gang requires a topology that ganger cannot honour.
@@ -57,7 +57,7 @@ def gate_of_group(
     if state.schedules and state.other_schedulers_pods(root):
         return None  # no gate: the attempt fails, and reports that the Pods name different schedulers
     # 4. Too few Pods exist for a quorum.
-    if not state.forest.has_quorum(root) and not followers_complete_minimum(state, root):
+    if not state.forest.has_quorum(root) and not has_minimum_with_followers(state, root):
         return BELOW_MINIMUM if root.kind == POD_GROUP else _quorum_gate(root)
     if is_below_task_minimum(state, root):
         return BELOW_TASK_MINIMUM
@@ -82,17 +82,16 @@ def _quorum_gate(root: Group) -> QueueGate:
     return QueueGate(Lane.GATED, "GangScheduling", text)
 
 
-def _incomplete_tree_gate(chain: Chain) -> QueueGate:
+def _incomplete_tree_gate(chain: ParentChain) -> QueueGate:
     kind, _, key = (chain.missing or "").partition("/")
     if kind == POD_GROUP:
         text = f'waiting for pods\'s pod group "{key.partition("/")[2]}" to appear in scheduling queue'
     else:
-        text = describe_chain_flaw(chain)
+        text = describe_broken_parent_chain(chain)
     return QueueGate(Lane.INCOMPLETE, "GangScheduling", text)
 
 
 def gate_of_pod(state: State, pod: Pod) -> QueueGate | None:
-    """Return the first gate that blocks a Pod without a group; None if there is no gate."""
     if pod.spec.gates:
         return _gate_for_scheduling_gates(pod)
     if pod.deletion is not None:
@@ -135,7 +134,7 @@ def invalid_minimum_message(pods: Iterable[Pod]) -> str | None:
     return None
 
 
-def _invalid_size_message(pod: Pod) -> str | None:
+def _invalid_lws_size_message(pod: Pod) -> str | None:
     """The error for a `pod` of a LeaderWorkerSet whose group is missing; None for any other Pod.
 
     A valid size annotation would imply the group, so the annotation must be at fault.

@@ -61,16 +61,14 @@ class Tree(msgspec.Struct, frozen=True):
             yield from child.leaves()
 
 
-class Flaw(enum.Enum):
-    """The reason why a chain of parents has no root."""
-
+class ParentChainFlaw(enum.Enum):
     MISSING = enum.auto()
     """A group is named that does not exist."""
     RING = enum.auto()
     DEPTH = enum.auto()
 
 
-class Chain(msgspec.Struct, frozen=True):
+class ParentChain(msgspec.Struct, frozen=True):
     """A group and its ancestors: `groups` has the groups that exist, from the group itself upward.
 
     `missing` is the subject of the first group that does not exist. In a ring, the parent of the last group
@@ -78,7 +76,7 @@ class Chain(msgspec.Struct, frozen=True):
     """
 
     groups: tuple[Group, ...]
-    flaw: Flaw | None = None
+    flaw: ParentChainFlaw | None = None
     missing: str | None = None
 
     @property
@@ -123,28 +121,29 @@ class Forest:
 
     # Looking up
 
-    def ancestor_chain(self, kind: str, key: str) -> Chain:
+    def ancestor_chain(self, kind: str, key: str) -> ParentChain:
         """The group of `kind` and `key`, which need not exist, and those above it."""
         groups: dict[str, Group] = {}
         above: str | None = key
         while above is not None:
             group = (self._groups if kind == POD_GROUP else self._composites).get(above)
             if group is None:
-                return Chain(tuple(groups.values()), Flaw.MISSING, f"{kind}/{above}")
+                return ParentChain(tuple(groups.values()), ParentChainFlaw.MISSING, f"{kind}/{above}")
             if group.subject in groups:
-                return Chain(tuple(groups.values()), Flaw.RING)
+                return ParentChain(tuple(groups.values()), ParentChainFlaw.RING)
             groups[group.subject] = group
             kind, above = COMPOSITE, group.parent_key
-        return Chain(tuple(groups.values()), Flaw.DEPTH if len(groups) > MAX_TREE_LEVELS else None)
+        return ParentChain(
+            tuple(groups.values()), ParentChainFlaw.DEPTH if len(groups) > MAX_TREE_LEVELS else None
+        )
 
     def has_no_parent(self, key: str) -> bool:
         """Whether the PodGroup `key` has no parent, or does not exist."""
         group = self._groups.get(key)
         return group is None or group.parent is None
 
-    def entity_name(self, key: str, kind: str = POD_GROUP) -> str:
-        """The name of the entity to which pending Pods of the PodGroup `key`, or below the composite `key`,
-        belong.
+    def root_entity_name(self, key: str, kind: str = POD_GROUP) -> str:
+        """Return the name of the queue entity for the pending Pods in or below the group `key`.
 
         It is the subject of the root. If a group above is missing, it is the subject of that group, so that
         all Pods that wait for it are one entity. In a ring, or too deep down, it is the group's own subject.
@@ -193,7 +192,7 @@ class Forest:
     def put(self, group: Group) -> None:
         if group.parent_key is not None:
             self._below.setdefault(group.parent_key, {})[group.subject] = group
-        ring = self._ring_of(group)
+        ring = self._parent_cycle_of(group)
         self._in_ring.update(each.subject for each in ring)
         for each in ring or (group,):
             self._propagate_readiness(each)
@@ -220,7 +219,7 @@ class Forest:
         if group is not None and group.parent is not None:
             self._propagate_readiness(group)
 
-    def _ring_of(self, group: Group) -> tuple[Group, ...]:
+    def _parent_cycle_of(self, group: Group) -> tuple[Group, ...]:
         """Return the composites of the ring that `group` is in; empty if it is in no ring."""
         if group.kind == POD_GROUP or group.key not in self._below:
             return ()

@@ -7,7 +7,7 @@ from ganger.domain.state.state import State
 
 
 def with_member_priority(state: State, group: Group) -> Group:
-    """`group` with the priority and the preemption policy that count for it."""
+    """Return `group` with its oldest member's priority and preemption policy, if it has none."""
     if group.alpha is None or group.alpha.has_priority:
         return group
     members = state.members_of(group.key)

@@ -95,7 +95,7 @@ class PodStage(enum.IntEnum):
     """Succeeded or Failed: it uses nothing and counts for nothing."""
 
 
-class Rack(msgspec.Struct, frozen=True, gc=False, array_like=True):
+class TopologyDomainRequest(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """A Pod's request for one domain of the node label `key`, for its whole gang.
 
     A preference can name its `topology`, an object of KAI, and then `key` can be an alias. A requirement can
@@ -105,10 +105,10 @@ class Rack(msgspec.Struct, frozen=True, gc=False, array_like=True):
     key: str
     is_required: bool
     topology: str = ""
-    narrower: "Rack | None" = None
+    narrower: "TopologyDomainRequest | None" = None
 
     @property
-    def preference(self) -> "Rack | None":
+    def preference(self) -> "TopologyDomainRequest | None":
         return self.narrower if self.is_required else self
 
 
@@ -125,7 +125,7 @@ class RarePodFields(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_l
     assumed: int | None = None
     extended_claim: ExtendedClaim | None = None
     refusals: int = 0
-    rack: Rack | None = None
+    rack: TopologyDomainRequest | None = None
     wait: Wait | None = None
     service: str | None = None
     owner: str | None = None
@@ -146,7 +146,7 @@ def _rare_fields_with_wait(exceptions: RarePodFields, wait: Wait | None) -> Rare
 _T = TypeVar("_T")
 
 
-class _InRareFields(property, Generic[_T]):
+class _RareFieldProperty(property, Generic[_T]):
     """A field of a Pod's `exceptions`, as a field of the Pod. Reading it runs no Python code."""
 
     def __init__(self, name: str) -> None:
@@ -207,7 +207,6 @@ class Pod(_Namespaced, msgspec.Struct, gc=False):
 
     @property
     def subject(self) -> str:
-        """`Pod/namespace/name`."""
         return f"Pod/{self.key}"
 
     @property
@@ -224,25 +223,25 @@ class Pod(_Namespaced, msgspec.Struct, gc=False):
     def terminal(self) -> bool:
         return self.phase in TERMINAL_PHASES
 
-    nominated = _InRareFields[str | None]("nominated")
+    nominated = _RareFieldProperty[str | None]("nominated")
     """Its nominated node, or the last one if it has ended."""
-    deletion = _InRareFields[Deletion | None]("deletion")
-    deletion_observed = _InRareFields[bool]("deletion_observed")
+    deletion = _RareFieldProperty[Deletion | None]("deletion")
+    deletion_observed = _RareFieldProperty[bool]("deletion_observed")
     """Whether the deletion was read from a manifest, not requested here."""
-    run_us = _InRareFields[int | None]("run_us")
+    run_us = _RareFieldProperty[int | None]("run_us")
     """How long the simulated kubelet lets it run; None: until it is deleted."""
-    disruption = _InRareFields[StatusCondition | None]("disruption")
+    disruption = _RareFieldProperty[StatusCondition | None]("disruption")
     """The condition DisruptionTarget: the scheduler has evicted it."""
-    generated = _InRareFields[ClaimStatuses]("generated")
+    generated = _RareFieldProperty[ClaimStatuses]("generated")
     """The claims that were made for it from templates."""
-    assumed = _InRareFields[int | None]("assumed")
+    assumed = _RareFieldProperty[int | None]("assumed")
     """Since when it has waited for its volumes or devices. It counts on `node`, but is not bound yet."""
-    refusals = _InRareFields[int]("refusals")
+    refusals = _RareFieldProperty[int]("refusals")
     """How often its binding has failed in a real cluster."""
-    rack = _InRareFields[Rack | None]("rack")
-    service = _InRareFields[str | None]("service")
+    rack = _RareFieldProperty[TopologyDomainRequest | None]("rack")
+    service = _RareFieldProperty[str | None]("service")
     """The subject of the Deployment, else of the ReplicaSet or StatefulSet, that controls it."""
-    owner = _InRareFields[str | None]("owner")
+    owner = _RareFieldProperty[str | None]("owner")
     """The uid of the Pod that owns it, as a driver owns its executors."""
 
     @property
@@ -267,7 +266,7 @@ class Pod(_Namespaced, msgspec.Struct, gc=False):
             self.exceptions = replace(self.exceptions, held_back=held_back)
 
 
-def starting_or_ending_keys(pods: Iterable[Pod]) -> list[str]:
+def starting_or_ending_pod_keys(pods: Iterable[Pod]) -> list[str]:
     """The keys of the `pods` that have a node but do not run yet, are being deleted, or have a run time."""
     return [
         pod.key
@@ -304,7 +303,7 @@ class Followers(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
 
 class Vacancy(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """A member of `shape` that the PodGroup `group` expects: the successor of `pod`, which was on `node`.
+    """A missing member that the PodGroup `group` expects: the successor of `pod`, which was on `node`.
 
     Without a node, it is a follower of `pod`. `since_us` is None while `pod` is still being deleted.
     `controller` is the subject of the Job or service that makes the successor; a service needs no `group`.
@@ -371,7 +370,7 @@ class Group(_Namespaced, msgspec.Struct, gc=False):
     refusal: str = ""
     """Why it is not tried: it requires a topology that ganger cannot honour."""
     followers: tuple[Followers, ...] = ()
-    preference: Rack | None = None
+    preference: TopologyDomainRequest | None = None
     """The topology that its job or its PodGroup of KAI prefers."""
     task_minimums: tuple[tuple[str, int], ...] = ()
     """Volcano's `minTaskMember`: how many Pods of each task belong to the minimum."""
@@ -389,7 +388,6 @@ class Group(_Namespaced, msgspec.Struct, gc=False):
 
     @property
     def subject(self) -> str:
-        """`Kind/namespace/name`."""
         return f"{self.kind}/{self.key}"
 
     @property
@@ -444,14 +442,13 @@ class Members(EntityPendingPods, gc=False):
         return next(iter(self.pending or self.bound or self.foreign))
 
     def add(self, stage: PodStage, key: str) -> None:
-        """Count a Pod that is BOUND or FOREIGN."""
+        """Add the key of a Pod that is BOUND or FOREIGN."""
         if stage is PodStage.BOUND:
             self.bound = with_key(self.bound, key)
         else:
             self.foreign = with_key(self.foreign, key)
 
     def remove(self, stage: PodStage, key: str) -> None:
-        """Undo `add`."""
         if stage is PodStage.BOUND:
             self.bound = without_key(self.bound, key)
         else:
@@ -489,7 +486,7 @@ class NodeRecord(msgspec.Struct, frozen=True, gc=False, array_like=True):
     created_us: int
 
 
-class Absence(msgspec.Struct, frozen=True, gc=False, array_like=True):
+class NodeAbsence(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """The position and time since which Pods have been on a node that does not exist."""
 
     position: int

@@ -6,34 +6,34 @@ from typing import Final, NamedTuple
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import BindingCompleted, BindingFailed, DevicesDeallocated
 from ganger.domain.nodes.plugins.claims.claim_cycle import PodRefused
-from ganger.domain.nodes.plugins.registry import claim_plugins
+from ganger.domain.nodes.plugins.registry import enabled_claim_plugins
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.state.unread_claims import evaluable_claimant
+from ganger.domain.state.unread_claims import claims_that_can_be_evaluated
 
 BIND_TIMEOUT_US: Final = 600 * SECOND
 
 
-class NotReady(NamedTuple):
-    """The thing that a Pod `waits_for`; None if its binding has failed. `error` is the failure message."""
+class BindingBlocker(NamedTuple):
+    """The reason why a Pod cannot be bound yet. `waits_for` is None if it has failed, with `error`."""
 
     waits_for: str | None
     error: str
 
 
-def binding_blocker(state: State, pod: Pod) -> NotReady | None:
+def find_binding_blocker(state: State, pod: Pod) -> BindingBlocker | None:
     """Return why the assumed `pod` cannot be bound now; None if it can."""
     if pod.node not in state.node_records:
-        return NotReady(None, f'node "{pod.node}" not found')
-    claimant, node = evaluable_claimant(state, pod), state.nodes.facts(pod.node)
-    for plugin in claim_plugins(state.profile_for([pod])):
+        return BindingBlocker(None, f'node "{pod.node}" not found')
+    claimant, node = claims_that_can_be_evaluated(state, pod), state.nodes.facts(pod.node)
+    for plugin in enabled_claim_plugins(state.profile_for([pod])):
         running = f'running PreBind plugin "{plugin.name}"'
         try:
-            waits_for = plugin.waits_for(claimant, node, state.claims.cluster)
+            waits_for = plugin.describe_prebind_wait(claimant, node, state.claims.cluster)
         except PodRefused as refusal:
-            return NotReady(None, f"{running}: {refusal}")
+            return BindingBlocker(None, f"{running}: {refusal}")
         if waits_for is not None:
-            return NotReady(waits_for, f"{running}: {plugin.timeout}")
+            return BindingBlocker(waits_for, f"{running}: {plugin.timeout}")
     return None
 
 
@@ -52,16 +52,18 @@ def next_bind_deadline(state: State) -> int | None:
     return min(map(bind_deadline_of, assumed_pods(state)), default=None) if state.assumed else None
 
 
-def binding_events(state: State, now: int) -> Iterator[BindingCompleted | BindingFailed | DevicesDeallocated]:
+def binding_outcome_events(
+    state: State, now: int
+) -> Iterator[BindingCompleted | BindingFailed | DevicesDeallocated]:
     """The events for all assumed Pods whose waiting is over at `now`."""
     failed = set()
     for pod in assumed_pods(state):
-        node, found = str(pod.node), binding_blocker(state, pod)
-        if found is None:
+        node, blocker = str(pod.node), find_binding_blocker(state, pod)
+        if blocker is None:
             yield BindingCompleted(group=pod.group, node=node, pod=pod.key, uid=pod.uid)
-        elif found.waits_for is None or bind_deadline_of(pod) <= now:
+        elif blocker.waits_for is None or bind_deadline_of(pod) <= now:
             failed.add(pod.uid)
-            yield BindingFailed(group=pod.group, message=found.error, node=node, pod=pod.key, uid=pod.uid)
+            yield BindingFailed(group=pod.group, message=blocker.error, node=node, pod=pod.key, uid=pod.uid)
     if failed:
         yield from _deallocation_events(state, failed)
 

@@ -4,7 +4,7 @@ An entity is a single Pod, or the root of a group tree with all of its pending P
 the API calls its lane, is a function of its fields and the time (`Queue.lane_of`). So no event is needed for
 a backoff to end, and the queue can be shown for any past point in time.
 
-That function alone would do to find the next entity: `_first_due_by_search` does so. But it looks at every
+That function alone would do to find the next entity: `_next_entity_by_search` does so. But it looks at every
 entity, and most of them can only be tried after some change. `Queue` has indexes, so that neither a
 decision nor an event costs anything for entities that it does not concern.
 
@@ -23,7 +23,7 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.demand_classes import DemandClasses
 from ganger.domain.state.objects import copy_records
-from ganger.domain.state.refused import Demand, NamespaceQueues, RefusedEntities, SortKey
+from ganger.domain.state.refused_entities import Demand, NamespaceQueues, RefusedEntities, SortKey
 
 INCOMPLETE_REPORT_US = 300 * SECOND
 """How long the Pods of an incomplete tree wait before their condition reports it. This is the longest time
@@ -47,8 +47,6 @@ class Lane(enum.StrEnum):
 
 
 class LastOutcome(enum.IntEnum):
-    """The result of the last attempt of an entity."""
-
     UNTRIED = 0
     """Not tried yet, or scheduled with members left over: due at once."""
     REJECTED = 1
@@ -91,7 +89,7 @@ class RefusedRequest(NamedTuple):
 
     `keys` are the node labels of the topology constraints below its root. The groups there choose their
     topology domains one after the other, by the total usage of each domain. So any Pod in a domain can change
-    the result. Only the policy `gpu` and `repeat_refusal` store the `demand`.
+    the result. Only the policy `gpu` and `simulate_repeated_refusal` store the `demand`.
     """
 
     shapes: tuple[PodShape, ...]
@@ -101,7 +99,7 @@ class RefusedRequest(NamedTuple):
 
 
 class WakeCondition(NamedTuple):
-    """The facts of an entity that the hints read, except its Pod count. Many entities share them."""
+    """The change that a refused entity waits for, with the shapes of its Pods. Many entities share it."""
 
     change_kind: ChangeKind
     shapes: tuple[PodShape, ...]
@@ -205,16 +203,17 @@ class Queue:
 
     **Versions.** A heap cannot drop an entry from its middle. So `put` gives the entity a new version and
     leaves the old entry behind; an entry counts only if it has the entity's current version. Outdated entries
-    are dropped when they come to the top, or all at once when they are more than half of the heap (`_push`).
+    are dropped when they come to the top, or all at once when they are more than half of the heap
+    (`_push_to_heap`).
 
-    **Time goes forward.** `first_due` moves entries whose time has come to `_slot_ready_times`, for good. If
+    **Time goes forward.** `next_entity_to_try` moves entries whose time has come to `_ready`, for good. If
     it is asked about an earlier time, it searches all entities instead.
 
     `last_changes[k]` is the position of the last change of kind `k`. No hint is asked for an entity while
     it is being tried. So any change of the kind that it waits for causes another attempt, if the change came
     after the snapshot of its attempt.
 
-    Under the policy `gpu`, a rejected entity is in `refused` too, and waits for no hint.
+    Under the policy `gpu`, a rejected entity is in `refused_entities` too, and waits for no hint.
     """
 
     def __init__(self) -> None:
@@ -224,7 +223,7 @@ class Queue:
         """By name, the newest last."""
         self.newest_version = 0
         self._untried: dict[str, int] = {}
-        """Entities that are due at once, by name, with their versions. They are not in `_slot_ready_times`
+        """Entities that are due at once, by name, with their versions. They are not in `_ready`
         yet: a group
         whose Pods are created one by one is sorted in once, when the next entity is asked for."""
         self._ready: list[tuple[SortKey, int, str]] = []
@@ -296,14 +295,13 @@ class Queue:
         """
         if self.by_clock and not (entity.is_pod and entity.rejected):
             return True
-        return self.wake_position(entity) > entity.snapshot
+        return self.last_wake_position(entity) > entity.snapshot
 
-    def wake_position(self, entity: Entity) -> int:
+    def last_wake_position(self, entity: Entity) -> int:
         """The position of the last change that could help `entity`."""
         return max(entity.changed, entity.woken)
 
-    def last_request(self, entity: Entity) -> RefusedRequest:
-        """Return the request of `entity` in its last attempt."""
+    def last_refused_request(self, entity: Entity) -> RefusedRequest:
         return self._asks[entity.name]
 
     def put(self, entity: Entity, asks: RefusedRequest | None = None) -> None:
@@ -316,7 +314,7 @@ class Queue:
         self.entities[name] = entity
         version = self._new_version(name)
         if self._wake_condition_of:
-            self._stop_waiting(name)
+            self._remove_from_waiting(name)
         if asks is not None:
             self._asks[name] = asks
         # 2. The policy `gpu` has its own queues. An unchanged refused entity waits only there.
@@ -337,7 +335,7 @@ class Queue:
         # 3. A gated entity is not tried. Only the time at which it reports an incomplete tree is indexed.
         if entity.gate is not None:
             if (reports_incomplete := entity.incomplete_report_us) is not None:
-                self._push(self._incomplete, (reports_incomplete, version, name))
+                self._push_to_heap(self._incomplete, (reports_incomplete, version, name))
             return
         # 4. Any other entity is due at once, or after its backoff, or it waits for a change.
         if entity.verdict is LastOutcome.UNTRIED:
@@ -373,7 +371,7 @@ class Queue:
         if self.entities.pop(name, None) is not None:
             del self._versions[name]
             self._untried.pop(name, None)
-            self._stop_waiting(name)
+            self._remove_from_waiting(name)
             self._asks.pop(name, None)
             self._remove_from_gpu_indexes(name)
 
@@ -385,7 +383,7 @@ class Queue:
         """Record a change of `kind` at `position`, without waking anything."""
         self.last_changes[kind] = position
 
-    def last_change_of(self, kind: ChangeKind) -> int:
+    def last_change_position(self, kind: ChangeKind) -> int:
         """The position of the last change of `kind` or of a rarer kind; 0 if there was none."""
         return max(self.last_changes[1 : kind + 1], default=0)
 
@@ -397,7 +395,6 @@ class Queue:
 
     @property
     def any_waits_for_change(self) -> bool:
-        """Whether an entity waits for a change of other objects."""
         return bool(self._wake_condition_of)
 
     def wake_conditions(self, kind: ChangeKind = ChangeKind.FREED) -> list[WakeCondition]:
@@ -423,12 +420,12 @@ class Queue:
 
     def wake_entity(self, name: str, position: int) -> None:
         """Wake one entity, if it waits for a change of other objects."""
-        if self._stop_waiting(name):
+        if self._remove_from_waiting(name):
             entity = self.entities[name]
             entity.woken = position
             self._push_to_backoff(entity)
 
-    def _stop_waiting(self, name: str) -> bool:
+    def _remove_from_waiting(self, name: str) -> bool:
         """Remove `name` from `_waiting_for_change`, and return whether it was there."""
         found = self._wake_condition_of.pop(name, None)
         if found is None:
@@ -443,21 +440,20 @@ class Queue:
         return True
 
     def _push_to_backoff(self, entity: Entity) -> None:
-        """Index an entity that is tried once its backoff is over."""
         heap = self._backoff_pods if entity.is_pod and entity.rejected else self._by_due_time
-        self._push(heap, (entity.due_us, entity.sort_key(), self._versions[entity.name], entity.name))
+        self._push_to_heap(heap, (entity.due_us, entity.sort_key(), self._versions[entity.name], entity.name))
 
-    def _push(self, heap: list[Entry], entry: Entry) -> None:
+    def _push_to_heap(self, heap: list[Entry], entry: Entry) -> None:
         """Add `entry` to `heap`, after dropping the outdated entries if they are the larger part."""
         if len(heap) > 2 * len(self._versions) + _SPARE_ENTRIES:
-            heap[:] = filter(self._is_current, heap)
+            heap[:] = filter(self._is_entry_current, heap)
             heapq.heapify(heap)
         heapq.heappush(heap, entry)
 
-    def _is_current(self, entry: tuple[Any, ...]) -> bool:
+    def _is_entry_current(self, entry: tuple[Any, ...]) -> bool:
         return bool(self._versions.get(entry[-1]) == entry[-2])
 
-    def first_due(self, now: int) -> Entity | None:
+    def next_entity_to_try(self, now: int) -> Entity | None:
         """The entity to try at `now`: the head of the active lane; if that is empty, the single
         Pod that is first in backoff (kube-scheduler's SchedulerPopFromBackoffQ)."""
         self._move_untried_to_ready()
@@ -471,33 +467,35 @@ class Queue:
             entity = self.entities[ready[-1]]
             if self.lane_of(entity, now) is Lane.ACTIVE:
                 return entity
-            return self._first_due_by_search(now)  # `now` is earlier than in a call before
+            return self._next_entity_by_search(now)  # `now` is earlier than in a call before
         # 3. No entity is ready, so a single Pod may leave its backoff early.
         in_backoff = self._peek_current(self._backoff_pods)
         return None if in_backoff is None else self.entities[in_backoff[-1]]
 
     @property
     def has_several_due(self) -> bool:
-        """Whether more than one entity may be due at the time that `first_due` was last asked about."""
+        """Whether more than one entity may be due at the time that `next_entity_to_try` was last asked
+        about.
+        """
         self._move_untried_to_ready()
         return len(self._ready) + len(self._backoff_pods) > 1 or bool(self.refused.lines)
 
     def _move_untried_to_ready(self) -> None:
         for name, version in self._untried.items():
-            self._push(self._ready, (self.entities[name].sort_key(), version, name))
+            self._push_to_heap(self._ready, (self.entities[name].sort_key(), version, name))
         self._untried.clear()
 
     def _peek_current(self, heap: list[Entry]) -> Entry | None:
         """The first current entry, after dropping the outdated entries before it."""
         while heap:
             entry = heap[0]
-            if self._is_current(entry):
+            if self._is_entry_current(entry):
                 return entry
             heapq.heappop(heap)
         return None
 
-    def _first_due_by_search(self, now: int) -> Entity | None:
-        """`first_due` without the indexes. It is right for any `now`."""
+    def _next_entity_by_search(self, now: int) -> Entity | None:
+        """Find the next entity to try by a scan of all entities, which is right for any `now`."""
         active = [entity for entity in self.entities.values() if self.lane_of(entity, now) is Lane.ACTIVE]
         if active:
             return min(active, key=Entity.sort_key)
@@ -519,7 +517,7 @@ class Queue:
         entry = self._peek_current(self._by_due_time)
         return None if entry is None else entry[0]
 
-    def next_incomplete_report(self, now: int) -> int | None:
+    def next_incomplete_report_time(self, now: int) -> int | None:
         """The earliest time after `now` at which a condition says that a tree is incomplete."""
         while (entry := self._peek_current(self._incomplete)) is not None and entry[0] <= now:
             heapq.heappop(self._incomplete)

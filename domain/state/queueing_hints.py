@@ -36,7 +36,7 @@ from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_affinity import Peer, counts_for_spread, term_selects_peer
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import PODS
-from ganger.domain.nodes.pods_that_fit import pods_that_fit
+from ganger.domain.nodes.pods_that_fit import count_pods_that_fit
 from ganger.domain.state.objects import Pod, SchedulingSpec
 from ganger.domain.state.queue import ChangeKind, Entity, RefusedRequest, WakeCondition
 from ganger.domain.state.state import State
@@ -46,7 +46,7 @@ _CLAIM_KINDS = (PERSISTENT_VOLUME_CLAIM.name, RESOURCE_CLAIM.name, RESOURCE_CLAI
 # What a refused entity waits for
 
 
-def helpful_change_kind(
+def change_kind_to_wake_on(
     state: State, entity: Entity, pods: Sequence[Pod], asks: RefusedRequest
 ) -> ChangeKind:
     """The kind of change that could help `pods`, which were refused as `entity`.
@@ -78,7 +78,7 @@ def has_topology_constraint(state: State, entity: Entity) -> bool:
 # Pods on nodes
 
 
-def on_pod_removed(state: State, node: str, spec: SchedulingSpec, position: int) -> None:
+def wake_on_pod_removed(state: State, node: str, spec: SchedulingSpec, position: int) -> None:
     """Wake the entities that could gain because a Pod has left `node`, or has lost its nomination there."""
     queue = state.queue
     if spec.peer.terms is not None:  # its anti-affinity may have barred Pods from other nodes, too
@@ -102,15 +102,17 @@ def on_pod_removed(state: State, node: str, spec: SchedulingSpec, position: int)
         for shape in wake_condition.shapes:
             if _is_node_eligible(state, facts, shape):
                 ports = ports_conflict(spec.shape.host_ports, shape.host_ports)
-                beyond = _wider_hint(beyond, 0 if ports else _count_fitting_pods(shape, before))
+                beyond = _lower_wake_threshold(beyond, 0 if ports else _count_fitting_pods(shape, before))
         # 3. Some entities also depend on scores, or on rules about the Pod that has left.
         if wake_condition.change_kind is not ChangeKind.FREED:
-            beyond = _wider_hint(beyond, _hint_for_pod(state, wake_condition, facts, spec.peer))
+            beyond = _lower_wake_threshold(
+                beyond, _wake_threshold_for_pod(state, wake_condition, facts, spec.peer)
+            )
         if beyond is not None:
             queue.wake(wake_condition, position, beyond=beyond)
 
 
-def on_pod_placed(state: State, node: str, spec: SchedulingSpec, position: int) -> None:
+def wake_on_pod_placed(state: State, node: str, spec: SchedulingSpec, position: int) -> None:
     """Wake the entities that could gain because a Pod is on `node` now, or is nominated to it."""
     queue = state.queue
     if spec.peer.terms is not None:
@@ -123,26 +125,26 @@ def on_pod_placed(state: State, node: str, spec: SchedulingSpec, position: int) 
     for wake_condition in queue.wake_conditions(ChangeKind.MOVE):
         if spec.volumes is not None and wake_condition.change_kind is ChangeKind.CLAIM:
             queue.wake(wake_condition, position)  # a volume that both use counts once toward the limit
-        elif (beyond := _hint_for_pod(state, wake_condition, facts, spec.peer)) is not None:
+        elif (beyond := _wake_threshold_for_pod(state, wake_condition, facts, spec.peer)) is not None:
             queue.wake(wake_condition, position, beyond=beyond)
 
 
-def on_pod_changed(
+def wake_on_pod_changed(
     state: State, node: str, before: SchedulingSpec, after: SchedulingSpec, position: int
 ) -> None:
     """Wake the entities that could gain because the spec of a Pod on `node` has changed."""
     if before.priority != after.priority or before.peer.terms != after.peer.terms:
         state.queue.record_and_wake(ChangeKind.FREED, position)
-    elif _usage_of(before.shape) != _usage_of(after.shape):
-        on_pod_removed(state, node, before, position)
-        on_pod_placed(state, node, after, position)
+    elif _requests_and_ports_of(before.shape) != _requests_and_ports_of(after.shape):
+        wake_on_pod_removed(state, node, before, position)
+        wake_on_pod_placed(state, node, after, position)
     elif before.peer != after.peer:
-        _wake_for_rules(state, (before.peer, after.peer), position)
+        _wake_for_inter_pod_rules(state, (before.peer, after.peer), position)
 
 
-def on_pod_deletion_began(state: State, spec: SchedulingSpec, position: int) -> None:
+def wake_on_pod_deletion(state: State, spec: SchedulingSpec, position: int) -> None:
     """Wake the entities whose spread constraints stop counting a Pod once its deletion begins."""
-    _wake_for_rules(state, (spec.peer,), position)
+    _wake_for_inter_pod_rules(state, (spec.peer,), position)
 
 
 def wake_nominated_to(state: State, node: str, position: int) -> None:
@@ -153,7 +155,7 @@ def wake_nominated_to(state: State, node: str, position: int) -> None:
             state.queue.wake_entity(entity.name, position)
 
 
-def on_unit_gained_pod(state: State, pod: Pod, position: int) -> None:
+def wake_preemptors_of_unit(state: State, pod: Pod, position: int) -> None:
     """Wake the groups nominated to a node where the disruption unit of the newly placed `pod` has Pods.
 
     A unit in disruption mode `all` is evicted as a whole. If a user deleted the Pod that a group waits for,
@@ -165,7 +167,7 @@ def on_unit_gained_pod(state: State, pod: Pod, position: int) -> None:
     whole = [group for group in state.chain_to_root(pod.group).groups if group.disrupted_whole]
     if not whole:
         return
-    nodes = {other.node for other in state.bound_below(whole[-1].kind, whole[-1].key)}
+    nodes = {other.node for other in state.bound_pods_below(whole[-1].kind, whole[-1].key)}
     for key in state.nominated:
         waiting = state.pods[key]
         entity = state.entity_of(waiting) if waiting.nominated in nodes else None
@@ -173,14 +175,13 @@ def on_unit_gained_pod(state: State, pod: Pod, position: int) -> None:
             state.queue.wake_entity(entity.name, position)
 
 
-def _wake_for_rules(state: State, peers: tuple[Peer, ...], position: int) -> None:
-    """Wake the entities with affinity or spread rules that match one of `peers`."""
+def _wake_for_inter_pod_rules(state: State, peers: tuple[Peer, ...], position: int) -> None:
     queue = state.queue
     queue.record_change(ChangeKind.RULE, position)
     for wake_condition in queue.wake_conditions(ChangeKind.RULE):
         beyond = None
         for peer in peers:
-            beyond = _wider_hint(beyond, _hint_for_rules(state, wake_condition, peer))
+            beyond = _lower_wake_threshold(beyond, _wake_threshold_for_rules(state, wake_condition, peer))
         if beyond is not None:
             queue.wake(wake_condition, position, beyond=beyond)
 
@@ -188,7 +189,7 @@ def _wake_for_rules(state: State, peers: tuple[Peer, ...], position: int) -> Non
 # Volumes and devices
 
 
-def on_claim_object_changed(state: State, kind: str, position: int, *, was_in_use: bool) -> None:
+def wake_on_claim_change(state: State, kind: str, position: int, *, was_in_use: bool) -> None:
     """Wake entities after a change of a volume or device object. The reducer wakes the Pods that name it.
 
     A claim can help a single Pod that does not name it only if the claim `was_in_use`: it may have released a
@@ -220,13 +221,13 @@ def claim_allocation(state: State, kind: str, key: str) -> object:
 # Nodes
 
 
-def on_node_added(state: State, node: str, position: int) -> None:
+def wake_on_node_added(state: State, node: str, position: int) -> None:
     if state.nodes.pods_on_nodes.has_affinity_terms_on(node):
         state.queue.record_and_wake(ChangeKind.MOVE, position)
     _wake_for_node(state, None, state.nodes.facts(node), position)
 
 
-def on_node_changed(state: State, before: NodeFacts, position: int) -> None:
+def wake_on_node_changed(state: State, before: NodeFacts, position: int) -> None:
     """Wake the entities that an update of a node could help. Its facts were `before`, and may be equal."""
     after = state.nodes.facts(before.name)
     if after == before:
@@ -237,7 +238,7 @@ def on_node_changed(state: State, before: NodeFacts, position: int) -> None:
     _wake_for_node(state, before, after, position)
 
 
-def on_node_deleted(state: State, node: str, position: int) -> None:
+def wake_on_node_deleted(state: State, node: str, position: int) -> None:
     wake_nominated_to(state, node, position)
     # Anti-affinity of Pods there does not apply to its domain any more.
     had_terms = state.nodes.pods_on_nodes.has_affinity_terms_on(node)
@@ -317,11 +318,12 @@ def _free_amounts_before(state: State, facts: NodeFacts, freed: Mapping[str, int
 
 def _count_fitting_pods(shape: PodShape, free: Mapping[str, int]) -> int:
     """Count the Pods of `shape` that fit into `free`. Resources that it does not name set no limit."""
-    return pods_that_fit((free[name], int(n)) for name, n in ((PODS, 1), *shape.requests) if name in free)
+    return count_pods_that_fit(
+        (free[name], int(n)) for name, n in ((PODS, 1), *shape.requests) if name in free
+    )
 
 
-def _usage_of(shape: PodShape) -> PodShape:
-    """`shape` reduced to what its Pod uses on a node: resources and host ports."""
+def _requests_and_ports_of(shape: PodShape) -> PodShape:
     return PodShape(
         requests=shape.requests,
         scored_cpu=shape.scored_cpu,
@@ -333,15 +335,17 @@ def _usage_of(shape: PodShape) -> PodShape:
 # Hints from scores, and from rules about other Pods
 
 
-def _hint_for_pod(state: State, wake_condition: WakeCondition, facts: NodeFacts, peer: Peer) -> int | None:
-    """The hint for a Pod like `peer` that was placed on a node, or removed from it.
+def _wake_threshold_for_pod(
+    state: State, wake_condition: WakeCondition, facts: NodeFacts, peer: Peer
+) -> int | None:
+    """Return above how many Pods an entity is woken when `peer` comes or goes; None wakes no entity.
 
     Such a change alters scores. They do not decide whether a single Pod fits, so the hint is often 1.
     """
     if wake_condition.change_kind is ChangeKind.ANY:
         return 0
     if wake_condition.change_kind >= ChangeKind.RULE:
-        beyond = _hint_for_rules(state, wake_condition, peer)
+        beyond = _wake_threshold_for_rules(state, wake_condition, peer)
         if beyond is not None:
             return beyond
     if any(key in facts.labels for key in wake_condition.keys):
@@ -354,8 +358,11 @@ def _hint_for_pod(state: State, wake_condition: WakeCondition, facts: NodeFacts,
     return 0 if state.has_affinity_terms else 1
 
 
-def _hint_for_rules(state: State, wake_condition: WakeCondition, peer: Peer) -> int | None:
-    """The hint from the rules that match `peer`. Preferences do not matter to a single Pod."""
+def _wake_threshold_for_rules(state: State, wake_condition: WakeCondition, peer: Peer) -> int | None:
+    """Return above how many Pods an entity with rules about `peer` is woken; None if no rule matches.
+
+    Preferences do not matter to a single Pod.
+    """
     beyond = None
     for shape in wake_condition.shapes:
         if _hard_rule_matches(state, shape, peer):
@@ -378,7 +385,6 @@ def _hard_rule_matches(state: State, shape: PodShape, peer: Peer) -> bool:
 
 
 def _preference_matches(state: State, shape: PodShape, peer: Peer) -> bool:
-    """Whether a preference of `shape` is about Pods like `peer`."""
     own = shape.peer
     if own is None:
         return False
@@ -399,8 +405,8 @@ def _spread_rule_matches(shape: PodShape, peer: Peer, *, hard: bool) -> bool:
     )
 
 
-def _wider_hint(one: int | None, other: int | None) -> int | None:
-    """Of two hints, the hint that wakes more entities: the smaller number."""
+def _lower_wake_threshold(one: int | None, other: int | None) -> int | None:
+    """Return the threshold that wakes more entities: the smaller number. None wakes no entity."""
     if one is None or other is None:
         return other if one is None else one
     return min(one, other)

@@ -11,7 +11,6 @@ from ganger.domain.errors import CorruptLog
 from ganger.domain.log.events import ObjectGone, ObjectObserved
 
 MAX_OBJECT_BYTES: Final = 256 << 10
-"""The limit on what the log stores of one object."""
 
 
 class ReadObject(msgspec.Struct, frozen=True, gc=False, array_like=True):

@@ -12,11 +12,12 @@ This works because every change of a Pod takes the same steps, in this order:
 2. `State.remove_pod`, then the new fields, then `State.add_pod`. What the first takes out of the counts is
    exactly what `add_pod` once put in, since no field changes while the Pod is counted.
 3. Queueing hints: wake the *other* entities of the queue that this change could help.
-4. `update_entity`: file the Pod's *own* entity in the queue again, or drop it if nothing of it is pending.
+4. `update_entity_of_pod`: file the Pod's *own* entity in the queue again, or drop it if nothing of it is
+   pending.
 
 The most frequent events take shortcuts, which leave out the steps that cannot change anything: a report of a
-node (`_apply_status_report`) and a binding (`State.bind`, `on_member_bound`). Tests compare them with the
-long way.
+node (`_apply_pod_status_report`) and a binding (`State.bind`, `update_entity_after_binding`). Tests compare
+them with the long way.
 
 Nothing is decided here. An event says what was decided, and the reducer records what follows from that by
 rule. It reads no clock: `at` is the time of the event. An event that cannot have happened raises CorruptLog;
@@ -39,8 +40,8 @@ from ganger.domain.log.envelope import canonical_json
 from ganger.domain.nodes.plugins.claims.claim_cycle import ExtendedClaim
 from ganger.domain.nodes.plugins.claims.extended_resources import existing_extended_claims
 from ganger.domain.state import queueing_hints as hints
-from ganger.domain.state.asks import asks_of
-from ganger.domain.state.claims.claim_changes import manifest_after_change, preserve_choice
+from ganger.domain.state.asks import refused_request_of
+from ganger.domain.state.claims.claim_changes import manifest_after_change, reapply_unconfirmed_choice
 from ganger.domain.state.conditions import (
     incomplete_tree_condition,
     is_incomplete_condition_due,
@@ -53,8 +54,8 @@ from ganger.domain.state.objects import (
     POD_GROUP,
     POD_SCHEDULED,
     TERMINAL_PHASES,
-    Absence,
     Group,
+    NodeAbsence,
     NodeRecord,
     Pod,
     PodStage,
@@ -68,11 +69,11 @@ from ganger.domain.state.requeueing import (
     entity_backoff_end,
     is_running,
     node_used_by,
-    on_member_bound,
     record_attempt,
     retry_nominated_to,
     run_queueing_hints,
-    update_entity,
+    update_entity_after_binding,
+    update_entity_of_pod,
     update_group_entity,
 )
 from ganger.domain.state.snapshots.codec import copy_state
@@ -82,7 +83,7 @@ from ganger.domain.state.stored_manifests import (
     ObservedStatus,
     owner_pod_uid,
     parse_time_or,
-    read_budget,
+    read_disruption_budget,
     read_group,
     read_metadata,
     read_namespace_labels,
@@ -116,7 +117,7 @@ def fold(state: State, events: Iterable[ev.Event]) -> State:
             if state.gpu.policy is None:
                 reduce(state, payload, event.position, at)
             else:
-                gpu.reduce_under_policy(reduce, state, payload, event.position, at)
+                gpu.reduce_with_gpu_policy(reduce, state, payload, event.position, at)
         except CorruptLog as error:
             if error.position is None:
                 raise CorruptLog(str(error), position=event.position) from error
@@ -186,12 +187,12 @@ def _apply_pod_added(state: State, added: ev.PodAdded, position: int, at: int) -
         _put_group(state, state.groups[pod.group], position, at)
     _update_absent_nodes(state, pod.node, position, at)
     if (node := node_used_by(state, pod)) is not None:
-        hints.on_pod_placed(state, node, pod.spec, position)
+        hints.wake_on_pod_placed(state, node, pod.spec, position)
         retry_nominated_to(state, node, position, by=pod)
     if is_running(pod):
-        hints.on_unit_gained_pod(state, pod, position)
+        hints.wake_preemptors_of_unit(state, pod, position)
     if pod.node is None or pod.group is not None:
-        update_entity(state, pod, position, at)
+        update_entity_of_pod(state, pod, position, at)
 
 
 def _apply_pod_updated(state: State, updated: ev.PodUpdated, position: int, at: int) -> None:
@@ -203,14 +204,14 @@ def _apply_pod_updated(state: State, updated: ev.PodUpdated, position: int, at: 
         _apply_pod_change(state, pod, updated, position, at)
     elif pod.node is None:  # else it was assumed meanwhile, which has ended its wait
         pod.wait = updated.wait
-        update_entity(state, pod, position, at)
+        update_entity_of_pod(state, pod, position, at)
 
 
 def _apply_pod_change(state: State, pod: Pod, updated: ev.PodUpdated, position: int, at: int) -> None:
     if state.observed is not None and updated.group != pod.group:
         _move_pod_to_group(state, pod, updated.group, position, at)
-    if _is_status_report(updated, pod) and updated.status is not UNSET:
-        _apply_status_report(state, pod, read_status(updated.status), position, at)
+    if _is_status_only_update(updated, pod) and updated.status is not UNSET:
+        _apply_pod_status_report(state, pod, read_status(updated.status), position, at)
         return
     _store_incomplete_condition(state, pod, at)
     before, was_on, spec, old_node = state.stage_of(pod), node_used_by(state, pod), pod.spec, pod.node
@@ -236,15 +237,15 @@ def _apply_pod_change(state: State, pod: Pod, updated: ev.PodUpdated, position: 
     after, is_on = state.stage_of(pod), node_used_by(state, pod)
     if before is PodStage.BOUND and after is PodStage.BOUND:
         if pod.deletion is not None and not was_deleting:
-            hints.on_pod_deletion_began(state, spec, position)
+            hints.wake_on_pod_deletion(state, spec, position)
         if updated.object is UNSET:
             return  # a Pod that is being deleted uses its node as before, and was not in the queue
     was_bound_now = before is not PodStage.BOUND and after is PodStage.BOUND
     run_queueing_hints(state, pod, spec, was_on, is_on, position, bound=was_bound_now)
     if after is PodStage.BOUND:
         retry_nominated_to(state, is_on, position)
-        hints.on_unit_gained_pod(state, pod, position)
-    update_entity(state, pod, position, at)
+        hints.wake_preemptors_of_unit(state, pod, position)
+    update_entity_of_pod(state, pod, position, at)
 
 
 def _set_pod_status(pod: Pod, status: ObservedStatus, at: int) -> None:
@@ -267,7 +268,7 @@ def _move_pod_to_group(state: State, pod: Pod, group: str | None, position: int,
     else:
         name, waiting = state.entity_name_and_pending(before)
         update_group_entity(state, name, waiting, position, at)
-    update_entity(state, pod, position, at)
+    update_entity_of_pod(state, pod, position, at)
 
 
 def _replace_pod_fields(
@@ -303,12 +304,12 @@ def _is_known_deletion(metadata: Metadata, deletion: ev.Deletion | None) -> bool
     return metadata.deletion_timestamp == rfc3339(deletion.at + deletion.grace * SECOND)
 
 
-def _is_status_report(updated: ev.PodUpdated, pod: Pod) -> bool:
+def _is_status_only_update(updated: ev.PodUpdated, pod: Pod) -> bool:
     """Whether `updated` has nothing but a new status of `pod`, which is running."""
     return updated.object is UNSET and updated.deletion is None and is_running(pod)
 
 
-def _apply_status_report(state: State, pod: Pod, status: ObservedStatus, position: int, at: int) -> None:
+def _apply_pod_status_report(state: State, pod: Pod, status: ObservedStatus, position: int, at: int) -> None:
     """Set the status of a Pod on a node, which is the most frequent change. Only its end changes more."""
     if status.start_time is not None:
         pod.started_us = parse_time_or(status.start_time, at)
@@ -321,8 +322,8 @@ def _apply_status_report(state: State, pod: Pod, status: ObservedStatus, positio
     state.remove_pod(pod)
     pod.phase, pod.nominated = phase, None
     _update_absent_nodes(state, pod.node, position, at)
-    hints.on_pod_removed(state, pod.node, pod.spec, position)
-    update_entity(state, pod, position, at)
+    hints.wake_on_pod_removed(state, pod.node, pod.spec, position)
+    update_entity_of_pod(state, pod, position, at)
 
 
 def _apply_pod_deleted(state: State, deleted: ev.PodDeleted, position: int, at: int) -> None:
@@ -334,8 +335,8 @@ def _apply_pod_deleted(state: State, deleted: ev.PodDeleted, position: int, at: 
         state.own_pods.remove(pod.key)
     _update_absent_nodes(state, pod.node, position, at)
     if was_on is not None:
-        hints.on_pod_removed(state, was_on, pod.spec, position)
-    update_entity(state, pod, position, at)
+        hints.wake_on_pod_removed(state, was_on, pod.spec, position)
+    update_entity_of_pod(state, pod, position, at)
 
 
 def _apply_pod_bound(state: State, bound: ev.PodBound | ev.PodAssumed, position: int, at: int) -> None:
@@ -388,11 +389,11 @@ def _put_on_node(state: State, pod: Pod, node: str, position: int, at: int) -> N
     pod.condition = scheduled_condition(at)
     run_queueing_hints(state, pod, pod.spec, nominated, node, position, bound=True)
     retry_nominated_to(state, node, position)
-    hints.on_unit_gained_pod(state, pod, position)
+    hints.wake_preemptors_of_unit(state, pod, position)
     if pod.group is None:
         state.queue.drop(pod.subject)
     else:
-        on_member_bound(state, pod, pod.group, position, at)
+        update_entity_after_binding(state, pod, pod.group, position, at)
 
 
 def _apply_verdict_observed(state: State, verdict: ev.VerdictObserved, position: int, at: int) -> None:
@@ -427,7 +428,6 @@ def _apply_verdict_observed(state: State, verdict: ev.VerdictObserved, position:
 
 
 def _set_observed_condition(state: State, pod: Pod, kind: str, condition: StatusCondition) -> None:
-    """Copy an observed PodScheduled or DisruptionTarget condition to `pod`."""
     if kind == POD_SCHEDULED and pod.node is None:
         pod.condition = condition
     elif kind == DISRUPTION_TARGET:
@@ -440,11 +440,11 @@ def _record_external_refusal(
     state: State, entity: Entity, verdict: ev.VerdictObserved, position: int
 ) -> None:
     """Record another scheduler's refusal of `entity` as an attempt on the State at `position`."""
-    asks = asks_of(state, entity)
+    asks = refused_request_of(state, entity)
     entity.snapshot = position
     entity.verdict = LastOutcome.REJECTED
-    entity.wakes_on = hints.helpful_change_kind(state, entity, list(state.pending_of(entity)), asks)
-    entity.woken = state.queue.last_change_of(entity.wakes_on)
+    entity.wakes_on = hints.change_kind_to_wake_on(state, entity, list(state.pending_pods_of(entity)), asks)
+    entity.woken = state.queue.last_change_position(entity.wakes_on)
     state.queue.put(entity, asks)
 
 
@@ -474,7 +474,7 @@ def _apply_pod_evicted(state: State, evicted: ev.PodEvicted, position: int, _: i
     if entity is not None and not entity.is_pod:  # its next attempt reports an ongoing preemption
         entity.changed = position
         state.queue.put(entity)
-    hints.on_pod_deletion_began(state, pod.spec, position)
+    hints.wake_on_pod_deletion(state, pod.spec, position)
 
 
 def _undo_eviction(state: State, pod: Pod, position: int) -> None:
@@ -486,7 +486,9 @@ def _undo_eviction(state: State, pod: Pod, position: int) -> None:
     pod.generation -= 1
     state.add_pod(pod)
     for group in () if pod.group is None else state.chain_to_root(pod.group).groups:
-        if group.disruption and not any(each.disruption for each in state.bound_below(group.kind, group.key)):
+        if group.disruption and not any(
+            each.disruption for each in state.bound_pods_below(group.kind, group.key)
+        ):
             group.disruption, group.revision = None, position
     for key in sorted(state.nominated):
         if (entity := state.entity_of(state.pods[key])) is not None:
@@ -511,22 +513,22 @@ def _apply_binding_failed(state: State, failed: ev.BindingFailed, position: int,
     set_failed_binding_condition(state, pod, failed.message, position, at)
     state.add_pod(pod)
     _update_absent_nodes(state, failed.node, position, at)
-    hints.on_pod_removed(state, failed.node, pod.spec, position)
-    update_entity(state, pod, position, at)
+    hints.wake_on_pod_removed(state, failed.node, pod.spec, position)
+    update_entity_of_pod(state, pod, position, at)
     if (entity := state.entity_of(pod)) is not None:
         # An entity ends when its Pods are assumed, so only they can remember how often they came back.
         entity.errors = max(entity.errors, pod.refusals) if state.schedules else entity.errors + 1
         entity.verdict = LastOutcome.ERROR
         entity.timestamp, entity.admitted_us = at, None  # it must not reserve nodes for ever
-        entity.due_us = entity_backoff_end(state, at, entity.errors, asks_of(state, entity).pods)
+        entity.due_us = entity_backoff_end(state, at, entity.errors, refused_request_of(state, entity).pods)
         if entity.is_short and entity.errors == 1:
             entity.due_us = at  # before another gang takes its capacity
         state.queue.put(entity)
     if state.schedules and assumed is not None:
-        _end_backoffs(state, assumed, at)
+        _end_backoffs_since(state, assumed, at)
 
 
-def _end_backoffs(state: State, since: int, at: int) -> None:
+def _end_backoffs_since(state: State, since: int, at: int) -> None:
     """End the backoff of the entities that were refused from `since` on, while a failed binding used a node.
 
     Otherwise their backoff could always end just after a gang that can never be bound took the node again.
@@ -566,7 +568,7 @@ def _apply_node_added(state: State, added: ev.NodeAdded, position: int, at: int)
     )
     state.nodes.put(read_node(added.object))
     state.absent.pop(added.key, None)
-    hints.on_node_added(state, added.key, position)
+    hints.wake_on_node_added(state, added.key, position)
 
 
 def _apply_node_updated(state: State, updated: ev.NodeUpdated, position: int, _: int) -> None:
@@ -577,7 +579,7 @@ def _apply_node_updated(state: State, updated: ev.NodeUpdated, position: int, _:
         state.node_records[record.key] = msgspec.structs.replace(record, manifest=position, revision=position)
         before = state.nodes.facts(updated.key)
         state.nodes.put(read_node(updated.object))
-        hints.on_node_changed(state, before, position)
+        hints.wake_on_node_changed(state, before, position)
 
 
 def _apply_node_deleted(state: State, deleted: ev.NodeDeleted, position: int, at: int) -> None:
@@ -586,7 +588,7 @@ def _apply_node_deleted(state: State, deleted: ev.NodeDeleted, position: int, at
         raise CorruptLog(f"there is no Node {deleted.key}")
     state.nodes.remove(deleted.key)
     _update_absent_nodes(state, deleted.key, position, at)
-    hints.on_node_deleted(state, deleted.key, position)
+    hints.wake_on_node_deleted(state, deleted.key, position)
 
 
 def _update_absent_nodes(state: State, node: str | None, position: int, at: int) -> None:
@@ -596,7 +598,7 @@ def _update_absent_nodes(state: State, node: str | None, position: int, at: int)
     if not state.nodes.pods(node):
         state.absent.pop(node, None)
     elif node not in state.absent:
-        state.absent[node] = Absence(position, at)
+        state.absent[node] = NodeAbsence(position, at)
 
 
 # Groups
@@ -604,19 +606,19 @@ def _update_absent_nodes(state: State, node: str | None, position: int, at: int)
 
 def _apply_group_added(state: State, added: ev.Added, position: int, at: int) -> None:
     kind = ev.kind_of(added)
-    if added.key in state.groups_of(kind):
+    if added.key in state.groups_of_kind(kind):
         raise CorruptLog(f"{kind} {added.key} exists already")
     metadata = read_metadata(added.object)
     created = parse_time_or(metadata.creation_timestamp, at)
     group = read_group(added.object, kind, arrival=position, created_us=created)
     group.deletion = _parse_deletion(metadata, at)
     _put_group(state, group, position, at)
-    _on_victim_priority_changed(state, group, position)
+    _wake_on_victim_priority(state, group, position)
 
 
 def _apply_group_updated(state: State, updated: ev.Updated, position: int, at: int) -> None:
     kind = ev.kind_of(updated)
-    group = state.groups_of(kind).get(updated.key)
+    group = state.groups_of_kind(kind).get(updated.key)
     if group is None:
         raise CorruptLog(f"there is no {kind} {updated.key}")
     if updated.object is not UNSET:
@@ -624,7 +626,7 @@ def _apply_group_updated(state: State, updated: ev.Updated, position: int, at: i
         if new.uid != group.uid:
             raise CorruptLog(f"{kind} {updated.key} has uid {group.uid}, not {new.uid}")
         if (new.priority, new.disrupted_whole) != (group.priority, group.disrupted_whole):
-            _on_victim_priority_changed(state, group, position)
+            _wake_on_victim_priority(state, group, position)
         new.manifest, new.condition, new.disruption = position, group.condition, group.disruption
         new.deletion = _parse_deletion(read_metadata(updated.object), at) or group.deletion
         group = new
@@ -640,25 +642,25 @@ def _put_group(state: State, group: Group, position: int, at: int) -> None:
     if group.kind == POD_GROUP and group.deletion is not None:
         state.deleting_groups[group.key] = None
     for name in concerned:
-        update_group_entity(state, name, state.waiting_pods(name), position, at)
+        update_group_entity(state, name, state.pending_record_of(name), position, at)
 
 
 def _apply_group_deleted(state: State, deleted: ev.Deleted, position: int, at: int) -> None:
     kind = ev.kind_of(deleted)
-    group = state.groups_of(kind).get(deleted.key)
+    group = state.groups_of_kind(kind).get(deleted.key)
     if group is None or group.uid != deleted.uid:
         raise CorruptLog(f"there is no {kind} {deleted.key} with uid {deleted.uid}")
     _store_incomplete_conditions(state, _pending_keys_below(state, kind, deleted.key), position, at)
     concerned = state.drop_group(kind, deleted.key)
-    _on_victim_priority_changed(state, group, position)
+    _wake_on_victim_priority(state, group, position)
     if kind == POD_GROUP:
         state.deleting_groups.pop(deleted.key, None)
     for name in concerned:
-        update_group_entity(state, name, state.waiting_pods(name), position, at)
+        update_group_entity(state, name, state.pending_record_of(name), position, at)
 
 
 def _pending_keys_below(state: State, kind: str, key: str) -> Iterator[str]:
-    for leaf in state.leaves_of(kind, key):
+    for leaf in state.leaf_group_keys(kind, key):
         yield from state.members_of(leaf).pending
 
 
@@ -680,9 +682,9 @@ def _store_incomplete_condition(state: State, pod: Pod, at: int) -> bool:
     return True
 
 
-def _on_victim_priority_changed(state: State, group: Group, position: int) -> None:
+def _wake_on_victim_priority(state: State, group: Group, position: int) -> None:
     """Wake all entities if Pods below `group` are on nodes: as victims they have the priority of its root."""
-    if bound := state.bound_below(group.kind, group.key):
+    if bound := state.bound_pods_below(group.kind, group.key):
         state.queue.record_and_wake(ChangeKind.FREED, position)
     for pod in bound:
         state.gpu.mark_node_changed(str(pod.node))
@@ -695,7 +697,7 @@ def _apply_cluster_observed(state: State, observed: ev.ClusterObserved, position
     before = state.observed
     if before is None and position == 1:
         state.set_observed_cluster(observed)
-    elif before is None or not observed.is_update_of(before):
+    elif before is None or not observed.changes_same_recording(before):
         raise CorruptLog("only the first event can say that the log follows a real cluster")
     elif (before.schedules, before.evicts_others) == (observed.schedules, observed.evicts_others):
         state.set_observed_cluster(observed)
@@ -720,7 +722,7 @@ def _change_scheduling_scope(state: State, observed: ev.ClusterObserved, positio
     for kind, objects in () if state.schedules else sorted(state.other_objects.items()):
         for kept in (each for each in objects.values() if each.observed):
             kept.body, kept.observed, kept.revision = kept.observed, b"", position
-            _on_claim_object_changed(state, kind, kept.key, position, at)
+            _sync_volume_or_device(state, kind, kept.key, position, at)
     # 3. Undo the assumed bindings and the evictions that will not be carried out, and count the Pods again.
     for pod in pods:
         node = pod.node
@@ -734,30 +736,30 @@ def _change_scheduling_scope(state: State, observed: ev.ClusterObserved, positio
     state.recount_gpus()
     # 4. Fill the queue again.
     for pod in pods:
-        update_entity(state, pod, position, at)
-    gpu.reset_for_policy(state, at)
+        update_entity_of_pod(state, pod, position, at)
+    gpu.rebuild_gpu_policy_state(state, at)
 
 
-def _apply_not_understood(state: State, unread: ev.NotUnderstood, position: int, _: int) -> None:
+def _ignore_not_understood(state: State, unread: ev.NotUnderstood, position: int, _: int) -> None:
     """Change nothing: the event only records that an unreadable object was there."""
 
 
-def _apply_advised(state: State, advice: ev.Advised, position: int, _: int) -> None:
+def _validate_advice_event(state: State, advice: ev.Advised, position: int, _: int) -> None:
     """Only validate the event: advice binds nothing and evicts nothing."""
     if not 0 <= advice.snapshot < position:
         raise CorruptLog(f"advice cannot be based on position {advice.snapshot}")
 
 
-def _apply_not_watched(state: State, gap: ev.NotWatched, position: int, _: int) -> None:
+def _ignore_not_watched(state: State, gap: ev.NotWatched, position: int, _: int) -> None:
     """Change nothing: answers read a gap from the log."""
 
 
 def _apply_object_observed(state: State, seen: ev.ObjectObserved, position: int, _: int) -> None:
-    state.on_read_object_changed(seen.kind, seen.key, put_object(state.read_objects, seen, position))
+    state.update_time_limits(seen.kind, seen.key, put_object(state.read_objects, seen, position))
 
 
 def _apply_object_gone(state: State, gone: ev.ObjectGone, _position: int, _: int) -> None:
-    state.on_read_object_changed(gone.kind, gone.key, drop_object(state.read_objects, gone))
+    state.update_time_limits(gone.kind, gone.key, drop_object(state.read_objects, gone))
 
 
 def _apply_kind_listed(state: State, listed: ev.KindListed, position: int, _: int) -> None:
@@ -778,15 +780,15 @@ def _apply_scheduler_configured(state: State, config: ev.SchedulerConfigured, po
         if stage is not state.stage_of(pod) or (
             stage is PodStage.PENDING and (is_new_policy or pod.spec.entries)
         ):
-            update_entity(state, pod, position, at)
+            update_entity_of_pod(state, pod, position, at)
     for entity in list(state.queue.entities.values()):
         if entity.wakes_on is not ChangeKind.OWN:
             entity.woken = position  # with `byClock`, these were in no index that waits for changes
         state.queue.put(entity)
-    gpu.reset_for_policy(state, at)
+    gpu.rebuild_gpu_policy_state(state, at)
 
 
-def _apply_other_added(state: State, added: ev.Added, position: int, at: int) -> None:
+def _apply_stored_object_added(state: State, added: ev.Added, position: int, at: int) -> None:
     kind = ev.kind_of(added)
     objects = state.other_objects.setdefault(kind, {})
     if added.key in objects:
@@ -795,17 +797,17 @@ def _apply_other_added(state: State, added: ev.Added, position: int, at: int) ->
     created = parse_time_or(metadata.creation_timestamp, at)
     stored = objects[added.key] = StoredObject(added.key, metadata.uid, position, position, position, created)
     stored.deletion = _parse_deletion(metadata, at)
-    _parse_other_object(state, kind, added.key, added.object, position)
-    _on_claim_object_changed(state, kind, added.key, position, at)
+    _index_stored_object(state, kind, added.key, added.object, position)
+    _sync_volume_or_device(state, kind, added.key, position, at)
 
 
-def _parse_other_object(state: State, kind: str, key: str, manifest: msgspec.Raw, position: int) -> None:
-    if state.claim_objects(kind) is not None:
+def _index_stored_object(state: State, kind: str, key: str, manifest: msgspec.Raw, position: int) -> None:
+    if state.volume_or_device_store(kind) is not None:
         state.other_objects[kind][key].body = bytes(manifest)
     if kind == "PriorityClass":
         state.priority_classes[key] = read_priority_class(manifest)
     if kind == "PodDisruptionBudget":
-        state.budgets[key] = read_budget(key, manifest)
+        state.budgets[key] = read_disruption_budget(key, manifest)
     if kind == "Namespace":
         _set_namespace_labels(state, key, read_namespace_labels(manifest), position)
 
@@ -822,7 +824,7 @@ def _set_namespace_labels(state: State, name: str, labels: dict[str, str], posit
         )
 
 
-def _apply_other_updated(state: State, updated: ev.Updated, position: int, at: int) -> None:
+def _apply_stored_object_updated(state: State, updated: ev.Updated, position: int, at: int) -> None:
     kind = ev.kind_of(updated)
     stored = state.other_objects.get(kind, {}).get(updated.key)
     if stored is None:
@@ -830,15 +832,15 @@ def _apply_other_updated(state: State, updated: ev.Updated, position: int, at: i
     stored.revision = position
     if updated.object is not UNSET:
         stored.manifest, chosen = position, stored.body
-        _parse_other_object(state, kind, updated.key, updated.object, position)
+        _index_stored_object(state, kind, updated.key, updated.object, position)
         if stored.observed:
-            preserve_choice(kind, stored, chosen)
+            reapply_unconfirmed_choice(kind, stored, chosen)
     if updated.deletion is not None:
         stored.deletion = updated.deletion
-    _on_claim_object_changed(state, kind, updated.key, position, at)
+    _sync_volume_or_device(state, kind, updated.key, position, at)
 
 
-def _apply_other_deleted(state: State, deleted: ev.Deleted, position: int, at: int) -> None:
+def _apply_stored_object_deleted(state: State, deleted: ev.Deleted, position: int, at: int) -> None:
     kind = ev.kind_of(deleted)
     if state.other_objects.get(kind, {}).pop(deleted.key, None) is None:
         raise CorruptLog(f"there is no {kind} {deleted.key}")
@@ -848,7 +850,7 @@ def _apply_other_deleted(state: State, deleted: ev.Deleted, position: int, at: i
         del state.budgets[deleted.key]
     if kind == "Namespace":
         _set_namespace_labels(state, deleted.key, {}, position)
-    _on_claim_object_changed(state, kind, deleted.key, position, at)
+    _sync_volume_or_device(state, kind, deleted.key, position, at)
 
 
 # Volumes and devices
@@ -862,7 +864,7 @@ def _apply_claim_change(state: State, change: ev.ClaimChange, position: int, at:
             return  # the devices are free only when the watch shows it
         stored.observed = stored.observed or stored.body
     stored.body, stored.revision = canonical_json(manifest), position
-    _on_claim_object_changed(state, kind, key, position, at)
+    _sync_volume_or_device(state, kind, key, position, at)
 
 
 def _apply_claim_reserved(state: State, reserved: ev.ClaimReserved, position: int, at: int) -> None:
@@ -874,7 +876,7 @@ def _apply_claim_reserved(state: State, reserved: ev.ClaimReserved, position: in
     if (
         pod
         and pod.spec.extended
-        and claims[reserved.claim] in existing_extended_claims(state.claimant(pod), claims)
+        and claims[reserved.claim] in existing_extended_claims(state.claimant_of(pod), claims)
     ):
         requests = tuple(first.name for first, *_ in claims[reserved.claim].spec.requests)
         made = ExtendedClaim(reserved.claim.partition("/")[2], requests)
@@ -882,15 +884,15 @@ def _apply_claim_reserved(state: State, reserved: ev.ClaimReserved, position: in
         pod.exceptions, pod.revision = msgspec.structs.replace(pod.exceptions, extended_claim=made), position
 
 
-def _on_claim_object_changed(state: State, kind: str, key: str, position: int, at: int) -> None:
+def _sync_volume_or_device(state: State, kind: str, key: str, position: int, at: int) -> None:
     """Bring the facts and the queue up to date with an object, if it is about volumes or devices."""
-    facts = state.claim_objects(kind)
+    facts = state.volume_or_device_store(kind)
     if facts is None:
         return
     # 1. Update the facts, and wake the entities that the change could help.
     used = hints.claim_allocation(state, kind, key)
     nodes = (
-        state.devices.pools.nodes_of_pool(key)
+        state.devices.pools.nodes_of_slice_pool(key)
         if kind == "ResourceSlice" and state.gpu_claims.classes
         else None
     )
@@ -899,20 +901,20 @@ def _on_claim_object_changed(state: State, kind: str, key: str, position: int, a
     else:
         facts.put(kind, key, kept.current_manifest())
     was_in_use = used is not None and used != hints.claim_allocation(state, kind, key)
-    hints.on_claim_object_changed(state, kind, position, was_in_use=was_in_use)
+    hints.wake_on_claim_change(state, kind, position, was_in_use=was_in_use)
     # 2. Check the gates of the pending Pods that name the object, and count claimed GPUs again.
     users = [state.pods[pod] for pod in state.claims.pending_pods_of(f"{kind}/{key}")]
     for pod in users:
         state.recheck_claims(pod)
     if nodes is not None:
-        users += state.recount_gpus(nodes=nodes | state.devices.pools.nodes_of_pool(key))
+        users += state.recount_gpus(nodes=nodes | state.devices.pools.nodes_of_slice_pool(key))
     elif kind in ("ResourceClaim", "DeviceClass"):
         users += state.recount_gpus(key if kind == "ResourceClaim" else None)
     # 3. Update each entity of these Pods once.
     for pod in {
         state.entity_name(pod): pod for pod in users if state.stage_of(pod) is PodStage.PENDING
     }.values():
-        update_entity(state, pod, position, at)
+        update_entity_of_pod(state, pod, position, at)
 
 
 REDUCERS: Mapping[type[ev.Fact], gpu.Reducer] = {
@@ -928,25 +930,25 @@ REDUCERS: Mapping[type[ev.Fact], gpu.Reducer] = {
     ev.CompositePodGroupAdded: _apply_group_added,
     ev.CompositePodGroupUpdated: _apply_group_updated,
     ev.CompositePodGroupDeleted: _apply_group_deleted,
-    ev.WorkloadAdded: _apply_other_added,
-    ev.WorkloadUpdated: _apply_other_updated,
-    ev.WorkloadDeleted: _apply_other_deleted,
-    ev.PriorityClassAdded: _apply_other_added,
-    ev.PriorityClassUpdated: _apply_other_updated,
-    ev.PriorityClassDeleted: _apply_other_deleted,
-    ev.PodDisruptionBudgetAdded: _apply_other_added,
-    ev.PodDisruptionBudgetUpdated: _apply_other_updated,
-    ev.PodDisruptionBudgetDeleted: _apply_other_deleted,
-    ev.NamespaceAdded: _apply_other_added,
-    ev.NamespaceUpdated: _apply_other_updated,
-    ev.NamespaceDeleted: _apply_other_deleted,
+    ev.WorkloadAdded: _apply_stored_object_added,
+    ev.WorkloadUpdated: _apply_stored_object_updated,
+    ev.WorkloadDeleted: _apply_stored_object_deleted,
+    ev.PriorityClassAdded: _apply_stored_object_added,
+    ev.PriorityClassUpdated: _apply_stored_object_updated,
+    ev.PriorityClassDeleted: _apply_stored_object_deleted,
+    ev.PodDisruptionBudgetAdded: _apply_stored_object_added,
+    ev.PodDisruptionBudgetUpdated: _apply_stored_object_updated,
+    ev.PodDisruptionBudgetDeleted: _apply_stored_object_deleted,
+    ev.NamespaceAdded: _apply_stored_object_added,
+    ev.NamespaceUpdated: _apply_stored_object_updated,
+    ev.NamespaceDeleted: _apply_stored_object_deleted,
     **{
         ev.PAYLOADS[kind.name + change]: reducer
         for kind in (*VOLUME_KINDS, *DEVICE_KINDS)
         for change, reducer in (
-            ("Added", _apply_other_added),
-            ("Updated", _apply_other_updated),
-            ("Deleted", _apply_other_deleted),
+            ("Added", _apply_stored_object_added),
+            ("Updated", _apply_stored_object_updated),
+            ("Deleted", _apply_stored_object_deleted),
         )
     },
     ev.SchedulerConfigured: _apply_scheduler_configured,
@@ -964,10 +966,10 @@ REDUCERS: Mapping[type[ev.Fact], gpu.Reducer] = {
     **gpu.REDUCERS,
     ev.ClusterObserved: _apply_cluster_observed,
     ev.PodPlaced: _apply_pod_placed,
-    ev.Advised: _apply_advised,
+    ev.Advised: _validate_advice_event,
     ev.VerdictObserved: _apply_verdict_observed,
-    ev.NotUnderstood: _apply_not_understood,
-    ev.NotWatched: _apply_not_watched,
+    ev.NotUnderstood: _ignore_not_understood,
+    ev.NotWatched: _ignore_not_watched,
     ev.KindListed: _apply_kind_listed,
     ev.ObjectObserved: _apply_object_observed,
     ev.ObjectGone: _apply_object_gone,

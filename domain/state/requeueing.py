@@ -6,9 +6,9 @@ from ganger.domain.errors import CorruptLog
 from ganger.domain.log import events as ev
 from ganger.domain.log.decision_events import findings_digest
 from ganger.domain.state import queueing_hints as hints
-from ganger.domain.state.asks import asks_of
+from ganger.domain.state.asks import refused_request_of
 from ganger.domain.state.backoff import backoff_end_time, backoff_us
-from ganger.domain.state.conditions import write_conditions
+from ganger.domain.state.conditions import set_conditions_after_attempt
 from ganger.domain.state.gating import gate_of_group, gate_of_pod
 from ganger.domain.state.gpu.waits import backdate_wait_start, set_gate_and_order
 from ganger.domain.state.objects import (
@@ -52,14 +52,14 @@ def run_queueing_hints(
     """
     after = pod.spec
     if old is not None and old == new:
-        hints.on_pod_changed(state, old, before, after, position)
+        hints.wake_on_pod_changed(state, old, before, after, position)
         if bound:
-            hints.on_pod_placed(state, new, after, position)
+            hints.wake_on_pod_placed(state, new, after, position)
         return
     if old is not None:
-        hints.on_pod_removed(state, old, before, position)
+        hints.wake_on_pod_removed(state, old, before, position)
     if new is not None:
-        hints.on_pod_placed(state, new, after, position)
+        hints.wake_on_pod_placed(state, new, after, position)
 
 
 def retry_nominated_to(state: State, node: str | None, position: int, *, by: Pod | None = None) -> None:
@@ -77,12 +77,12 @@ def retry_nominated_to(state: State, node: str | None, position: int, *, by: Pod
             state.queue.put(entity)
 
 
-def update_entity(state: State, pod: Pod, position: int, at: int) -> None:
+def update_entity_of_pod(state: State, pod: Pod, position: int, at: int) -> None:
     """Bring the queue up to date with a change of `pod`: make, update or drop its entity."""
     if pod.group is None:
         name = pod.subject
         if pod.key in state.pods and state.stage_of(pod) is PodStage.PENDING:
-            update_pod_entity(state, name, pod, position, at)
+            update_single_pod_entity(state, name, pod, position, at)
         else:
             state.queue.drop(name)
     else:
@@ -90,8 +90,7 @@ def update_entity(state: State, pod: Pod, position: int, at: int) -> None:
         update_group_entity(state, name, waiting, position, at)
 
 
-def update_pod_entity(state: State, name: str, pod: Pod, position: int, at: int) -> None:
-    """Make or update the entity of `pod`, which is in no group."""
+def update_single_pod_entity(state: State, name: str, pod: Pod, position: int, at: int) -> None:
     entity = state.queue.entities.get(name)
     if entity is None or entity.uid != pod.uid:
         entity = Entity(name=name, uid=pod.uid, priority=0, timestamp=at, arrival=0, is_pod=True)
@@ -134,7 +133,7 @@ def update_group_entity(state: State, name: str, waiting: EntityPendingPods, pos
     state.queue.put(entity)
 
 
-def on_member_bound(state: State, pod: Pod, group: str, position: int, at: int) -> None:
+def update_entity_after_binding(state: State, pod: Pod, group: str, position: int, at: int) -> None:
     """Bring the entity of `group` up to date after its `pod` was bound.
 
     A gang binds thousands of Pods in one batch. Unlike other changes of a Pod, a binding does not wake the
@@ -177,8 +176,8 @@ def record_attempt(state: State, attempt: ev.GroupAttempted, position: int, _: i
     # 1. Count the attempt, also for each Pod that took part in it, and record its outcome.
     entity.attempts += 1
     entity.snapshot, entity.last_attempt = attempt.snapshot, position
-    pending = [state.writable_pod(pod.key) for pod in state.pending_of(entity)]
-    asks = asks_of(state, entity, is_refused=attempt.outcome != "scheduled")
+    pending = [state.writable_pod(pod.key) for pod in state.pending_pods_of(entity)]
+    asks = refused_request_of(state, entity, is_refused=attempt.outcome != "scheduled")
     for pod in pending:
         if pod.arrival <= attempt.snapshot and pod.deletion is None:
             pod.attempts += 1
@@ -187,7 +186,7 @@ def record_attempt(state: State, attempt: ev.GroupAttempted, position: int, _: i
     if attempt.same_as is None:
         entity.findings = b"" if attempt.outcome == "scheduled" else findings_digest(attempt)
         entity.findings_at = position
-        write_conditions(state, attempt, position)
+        set_conditions_after_attempt(state, attempt, position)
     elif attempt.same_as != entity.findings_at:
         raise CorruptLog(
             f"same as the attempt at {attempt.same_as}, but the last findings are at {entity.findings_at}"
@@ -203,7 +202,7 @@ def record_attempt(state: State, attempt: ev.GroupAttempted, position: int, _: i
     _requeue(state, entity, attempt.at, asks, queued)
 
 
-def repeat_refusal(
+def simulate_repeated_refusal(
     state: State, entity: Entity, pending: Sequence[Pod], asks: RefusedRequest, at: int
 ) -> None:
     """Move `entity` in the queue as a refused attempt on this State would, but without event and conditions.
@@ -226,7 +225,7 @@ def _requeue(state: State, entity: Entity, at: int, asks: RefusedRequest, queued
         if entity.is_short and entity.rejected and not state.queue.by_clock:
             entity.due_us = at  # no backoff, so that a gang below its minimum gets freed capacity first
     # Hints were not asked for this entity during the attempt: any change since the snapshot counts.
-    entity.woken = state.queue.last_change_of(entity.wakes_on)
+    entity.woken = state.queue.last_change_position(entity.wakes_on)
     state.queue.put(entity, asks)
 
 
@@ -242,7 +241,7 @@ def _record_outcome(
             entity.unschedulable += 1
             entity.errors = 0
             entity.verdict = LastOutcome.REJECTED if outcome == "unschedulable" else LastOutcome.WAITING
-            entity.wakes_on = hints.helpful_change_kind(state, entity, pending, asks)
+            entity.wakes_on = hints.change_kind_to_wake_on(state, entity, pending, asks)
         case "error":
             entity.errors += 1
             entity.verdict = LastOutcome.ERROR

@@ -32,17 +32,17 @@ from ganger.domain.nodes.plugins.gpu_packing import with_gpu_packing
 from ganger.domain.state.budgets import DisruptionBudget
 from ganger.domain.state.claims.claim_index import ClaimIndex
 from ganger.domain.state.claims.gpu_claims import GpuClaims, gpu_device_classes
-from ganger.domain.state.gpu.part import GpuPart, PodsByNode
-from ganger.domain.state.group_forest import Chain, Forest, Tree
+from ganger.domain.state.gpu.policy_state import GpuPolicyState, PodsByNode
+from ganger.domain.state.group_forest import Forest, ParentChain, Tree
 from ganger.domain.state.objects import (
     COMPOSITE,
     POD_GROUP,
     TERMINAL_PHASES,
-    Absence,
     EntityPendingPods,
     Group,
     Keys,
     Members,
+    NodeAbsence,
     NodeRecord,
     Pod,
     PodStage,
@@ -78,7 +78,7 @@ class State:
         self.position = 0
         self.at = 0
         self.config = SchedulerConfigured()
-        self.gpu = GpuPart()
+        self.gpu = GpuPolicyState()
         self.observed: ClusterObserved | None = None
         """The real cluster that the log follows; None for a simulated cluster."""
         self.listed: set[tuple[str, str]] = set()
@@ -92,7 +92,7 @@ class State:
         """The pending Pods of each entity that is no single PodGroup, by its name."""
         self.nodes = NodeTable()
         self.node_records: dict[str, NodeRecord] = {}
-        self.absent: dict[str, Absence] = {}
+        self.absent: dict[str, NodeAbsence] = {}
         """Nodes that do not exist although Pods on them have not ended."""
         self.priority_classes: dict[str, PriorityClassFacts] = {}
         self.other_objects: dict[str, dict[str, StoredObject]] = {}
@@ -142,20 +142,20 @@ class State:
             self._time_limits = TimeLimits(self.read_objects)
         return self._time_limits
 
-    def on_read_object_changed(self, kind: str, key: str, before: ReadObject | None) -> None:
-        """Call this after an object in `read_objects` has come, changed or gone."""
+    def update_time_limits(self, kind: str, key: str, before: ReadObject | None) -> None:
+        """Update the time limits after an object in `read_objects` has come, changed or gone."""
         if self._time_limits is not None:
-            self._time_limits.on_object_changed(kind, key, before, self.read_objects[kind].get(key))
+            self._time_limits.update_for_object(kind, key, before, self.read_objects[kind].get(key))
 
     def set_observed_cluster(self, observed: ClusterObserved) -> None:
         """Make this the State of an observed cluster, with the rules of its Kubernetes version."""
         self.observed = observed
-        self.nodes.set_empty_label_rule(as_domain=observed.version.empty_label_is_domain)
+        self.nodes.set_empty_label_is_domain(as_domain=observed.version.empty_label_is_domain)
         self.configure(self.config)
 
     def configure(self, config: SchedulerConfigured) -> None:
         """Apply `config`. If the policy changes, the caller must put each entity into the queue again."""
-        self.config, self.gpu.policy = config, None if self.others_decide else config.gpu
+        self.config, self.gpu.policy = config, None if self.is_observe_only else config.gpu
         self.queue.configure(by_clock=config.retry == "byClock", by_demand=self.policy is not None)
         self.gpu_claims.named = () if self.policy is None else self.policy.gpu_resources
         self.nodes.set_gpu_resources(self.gpu_claims.named)
@@ -167,12 +167,10 @@ class State:
         return () if self.observed is None else self.observed.schedules
 
     @property
-    def others_decide(self) -> bool:
-        """Whether the log only follows what other schedulers decide."""
+    def is_observe_only(self) -> bool:
         return self.observed is not None and not self.observed.schedules
 
     def may_evict(self, pod: Pod) -> bool:
-        """Whether the configuration allows `pod` to be a victim."""
         if self.observed is None or not self.schedules:
             return True
         return self.observed.evicts_others or pod.spec.scheduler in self.schedules
@@ -185,7 +183,7 @@ class State:
     def devices(self) -> DeviceObjects:
         return self.claims.cluster.devices
 
-    def claim_objects(self, kind: str) -> VolumeObjects | DeviceObjects | None:
+    def volume_or_device_store(self, kind: str) -> VolumeObjects | DeviceObjects | None:
         """The collection that has the objects of `kind`; None if the kind is not about volumes or devices."""
         if kind in _VOLUME_KINDS:
             return self.volumes
@@ -194,7 +192,7 @@ class State:
     def has_claims(self, pods: Iterable[Pod]) -> bool:
         """Whether one of the pending `pods` needs volumes or devices."""
         classes = self.devices.classes
-        if not (classes or self.claims.any_pending):
+        if not (classes or self.claims.any_pending_pod_has_claims):
             return False
         for pod in pods:
             spec = pod.spec
@@ -209,10 +207,12 @@ class State:
     def requests_served_by_devices(self, spec: SchedulingSpec) -> tuple[ContainerRequest, ...]:
         """The requests in `spec` for extended resources that a DeviceClass serves."""
         return tuple(
-            each for each in spec.extended if self.devices.class_for_resource(each.resource) is not None
+            each
+            for each in spec.extended
+            if self.devices.class_for_extended_resource(each.resource) is not None
         )
 
-    def claimant(self, pod: Pod) -> Claimant:
+    def claimant_of(self, pod: Pod) -> Claimant:
         """Return the current view of `pod` for the volume and device plugins."""
         spec, group = pod.spec, self.groups.get(pod.group or "")
         shared = None
@@ -274,13 +274,13 @@ class State:
         if not (had_classes or index.classes or index.pods):
             return False
         for node in filter(None, devices.pools.node_names() if nodes is None else nodes):
-            self.nodes.put_gpu_devices(node, index.count_node_gpus(devices, node))
+            self.nodes.set_gpu_device_count(node, index.count_node_gpus(devices, node))
         index.most_on_a_node = max(self.nodes.gpu_devices.values(), default=0)
         return nodes is None or most != index.most_on_a_node
 
     def _add_claims(self, pod: Pod, stage: PodStage) -> None:
         if stage is PodStage.PENDING:
-            self.claims.add_pending(self.claimant(pod), self.profile_for([pod]))
+            self.claims.add_pending(self.claimant_of(pod), self.profile_for([pod]))
         elif pod.node is not None and pod.spec.volumes is not None:
             self.claims.add_on_node(pod.key, pod.node, pod.spec.volumes)
 
@@ -296,7 +296,7 @@ class State:
         if pod.node is not None:
             return PodStage.BOUND
         names = self.config.scheduler_names if self.observed is None else self.observed.schedules
-        if pod.spec.scheduler in names or self.others_decide:
+        if pod.spec.scheduler in names or self.is_observe_only:
             return PodStage.PENDING
         return PodStage.FOREIGN
 
@@ -310,8 +310,7 @@ class State:
         profile = self.config.profile_of(scheduler)
         return profile if self.policy is None else with_gpu_packing(profile)
 
-    def peer_of(self, pod: Pod) -> Peer:
-        """Return the current view of `pod` for the affinity and spread rules of other Pods."""
+    def affinity_peer_of(self, pod: Pod) -> Peer:
         peer = pod.spec.peer
         return peer if pod.deletion is None else msgspec.structs.replace(peer, leaving=True)
 
@@ -346,7 +345,7 @@ class State:
             self.gpu_claims.add(self.devices, pod)
         if stage is PodStage.BOUND:
             assert pod.node is not None
-            self._count_on_node(pod.node, pod, 1)
+            self._add_usage_on_node(pod.node, pod, 1)
             if pod.exceptions.assumed is not None:
                 self.assumed[pod.key] = None
             if pod.disruption is not None:
@@ -379,7 +378,7 @@ class State:
             return
         self.nominated.pop(pod.key, None)
         pod.node, pod.nominated = node, None
-        self._count_on_node(node, pod, 1)
+        self._add_usage_on_node(node, pod, 1)
         if pod.disruption is not None:
             self.evicted[pod.key] = None
         if pod.group is not None:
@@ -423,7 +422,7 @@ class State:
         ):
             pod = pods[row]
             assert pod.node is not None
-            self._count_on_node(pod.node, pod, count)
+            self._add_usage_on_node(pod.node, pod, count)
         self.gpu.terminating = {pods[row].key: None for row in rows[leaving[rows]].tolist()}
         evicted = rows[table.exceptions.mask_where(_is_evicted)[rows]]
         self.evicted = {pods[row].key: None for row in evicted.tolist()}
@@ -438,11 +437,10 @@ class State:
             assert group is not None
             self.members[group] = Members(bound=dict.fromkeys(keys))
 
-    def _count_on_node(self, node: str, pod: Pod, count: int) -> None:
-        """Count `count` Pods like `pod` on `node`."""
+    def _add_usage_on_node(self, node: str, pod: Pod, count: int) -> None:
         spec = pod.spec
-        self.nodes.add_pods(node, self.shape_of(pod), self.peer_of(pod), count)
-        self.gpu.update_usage(node, pod, count, self.gpus_of)
+        self.nodes.add_pods(node, self.shape_of(pod), self.affinity_peer_of(pod), count)
+        self.gpu.update_gpu_usage(node, pod, count, self.gpus_of)
         self.bound_priorities[spec.priority] = self.bound_priorities.get(spec.priority, 0) + count
 
     def _add_pending(self, waiting: EntityPendingPods, pod: Pod) -> None:
@@ -468,7 +466,7 @@ class State:
         return keys
 
     def remove_pod(self, pod: Pod) -> None:
-        """Undo `add_pod`. Call this before changing any field of `pod` that `add_pod` reads."""
+        """Take `pod` out of the counts of its group and node. Call this before changing its fields."""
         stage = self.stage_of(pod)
         if stage is PodStage.ENDED:
             return
@@ -478,8 +476,8 @@ class State:
             assert pod.node is not None
             self.assumed.pop(pod.key, None)
             spec = pod.spec
-            self.nodes.remove_pod(pod.node, self.shape_of(pod), self.peer_of(pod))
-            self.gpu.update_usage(pod.node, pod, -1, self.gpus_of)
+            self.nodes.remove_pod(pod.node, self.shape_of(pod), self.affinity_peer_of(pod))
+            self.gpu.update_gpu_usage(pod.node, pod, -1, self.gpus_of)
             left = self.bound_priorities[spec.priority] - 1
             if left:
                 self.bound_priorities[spec.priority] = left
@@ -510,33 +508,32 @@ class State:
             waiting.terminating -= 1
 
     def _remove_from_entity(self, pod: Pod) -> None:
-        """Undo `_add_to_entity`."""
         name = self.entity_name(pod)
         if (waiting := self._pending_by_entity.get(name)) is not None:
             self._remove_pending(waiting, pod)
             if not waiting.pending:
                 del self._pending_by_entity[name]
 
-    def groups_of(self, kind: str) -> dict[str, Group]:
+    def groups_of_kind(self, kind: str) -> dict[str, Group]:
         return self.groups if kind == POD_GROUP else self.composites
 
     def group_of(self, subject: str) -> Group | None:
         kind, _, key = subject.partition("/")
-        return self.groups_of(kind).get(key)
+        return self.groups_of_kind(kind).get(key)
 
-    def leaves_of(self, kind: str, key: str) -> list[str]:
+    def leaf_group_keys(self, kind: str, key: str) -> list[str]:
         """The key of a PodGroup, or the keys of the PodGroups below a composite. Neither need exist."""
         return [key] if kind == POD_GROUP else [leaf.key for leaf in self.forest.leaves(key)]
 
-    def bound_below(self, kind: str, key: str) -> list[Pod]:
+    def bound_pods_below(self, kind: str, key: str) -> list[Pod]:
         """The Pods of a PodGroup, or of all PodGroups below a composite, that are on nodes, oldest first."""
-        leaves = self.leaves_of(kind, key)
+        leaves = self.leaf_group_keys(kind, key)
         bound = [self.pods[pod] for leaf in leaves for pod in self.members_of(leaf).bound]
         return sorted(bound, key=lambda pod: pod.arrival)
 
     def other_schedulers_pods(self, root: Group) -> list[Pod]:
         """The Pods below `root` that wait for another scheduler, oldest first."""
-        leaves = self.leaves_of(root.kind, root.key)
+        leaves = self.leaf_group_keys(root.kind, root.key)
         others = [self.pods[pod] for leaf in leaves for pod in self.members_of(leaf).foreign]
         return sorted(others, key=lambda pod: pod.arrival)
 
@@ -545,7 +542,7 @@ class State:
         return self.has_bound_pods(root) and not self.has_minimum(root)
 
     def has_bound_pods(self, root: Group) -> bool:
-        return any(self.members_of(leaf).bound for leaf in self.leaves_of(root.kind, root.key))
+        return any(self.members_of(leaf).bound for leaf in self.leaf_group_keys(root.kind, root.key))
 
     def has_minimum(self, root: Group, more: Mapping[str, int] = MappingProxyType({})) -> bool:
         """Whether the members of `root` that are on nodes reach its minimum.
@@ -572,16 +569,16 @@ class State:
         if self._stays_without_parent(kind, key, group):
             self._set_group(kind, key, group)
             return (f"{POD_GROUP}/{key}",)
-        leaves = self.leaves_of(kind, key)
+        leaves = self.leaf_group_keys(kind, key)
         moved = [self.pods[pod] for leaf in leaves for pod in self.members_of(leaf).pending]
         of_these = [*((leaf, POD_GROUP) for leaf in leaves), (key, kind)]
-        concerned = dict.fromkeys(self.forest.entity_name(*each) for each in of_these)
+        concerned = dict.fromkeys(self.forest.root_entity_name(*each) for each in of_these)
         for pod in moved:
             self._remove_from_entity(pod)
         self._set_group(kind, key, group)
         for pod in moved:
             self._add_to_entity(pod)
-        concerned.update(dict.fromkeys(self.forest.entity_name(*each) for each in of_these))
+        concerned.update(dict.fromkeys(self.forest.root_entity_name(*each) for each in of_these))
         return tuple(concerned)
 
     def _stays_without_parent(self, kind: str, key: str, group: Group | None) -> bool:
@@ -592,7 +589,7 @@ class State:
 
     def _set_group(self, kind: str, key: str, group: Group | None) -> None:
         """Add, replace or remove a group, whatever the entities of its Pods are."""
-        groups = self.groups_of(kind)
+        groups = self.groups_of_kind(kind)
         before = groups.get(key)
         if group is not None:
             groups[key] = group
@@ -612,7 +609,7 @@ class State:
     def load_groups(self, groups: Sequence[Group]) -> None:
         """Add all groups of a snapshot to a State that has no Pods yet: the same as `put_group` for each."""
         for group in groups:
-            self.groups_of(group.kind)[group.key] = group
+            self.groups_of_kind(group.kind)[group.key] = group
             if group.kind == COMPOSITE or group.parent is not None:  # no other can matter to the forest yet
                 self.forest.put(group)
         self.group_priorities = dict(Counter(group.priority for group in groups))
@@ -623,33 +620,32 @@ class State:
             self.group_priorities[group.priority] = count
 
     def members_of(self, group: str) -> Members:
-        """The Pods that name `group`."""
         return self.members.get(group) or Members()
 
-    def waiting_pods(self, name: str) -> EntityPendingPods:
+    def pending_record_of(self, name: str) -> EntityPendingPods:
         """The pending Pods of the entity `name`, which is no single Pod."""
         kind, _, key = name.partition("/")
         if kind != POD_GROUP:
             return self._pending_by_entity.get(name) or EntityPendingPods()
-        whole = self.forest.has_no_parent(key) or self.forest.entity_name(key) == name
+        whole = self.forest.has_no_parent(key) or self.forest.root_entity_name(key) == name
         return self.members_of(key) if whole else EntityPendingPods()
 
     def entity_name_and_pending(self, group: str) -> tuple[str, EntityPendingPods]:
         """The name of the entity to which pending Pods of `group` belong, and all of its pending Pods."""
         if self.forest.has_no_parent(group):
             return f"{POD_GROUP}/{group}", self.members.get(group) or EntityPendingPods()
-        name = self.forest.entity_name(group)
-        return name, self.waiting_pods(name)
+        name = self.forest.root_entity_name(group)
+        return name, self.pending_record_of(name)
 
-    def pending_of(self, entity: Entity) -> Iterator[Pod]:
+    def pending_pods_of(self, entity: Entity) -> Iterator[Pod]:
         """The pending Pods of `entity`, oldest first, including Pods that are being deleted."""
         if entity.is_pod:
             yield self.pods[entity.key]
         else:
-            for key in self.waiting_pods(entity.name).pending:
+            for key in self.pending_record_of(entity.name).pending:
                 yield self.pods[key]
 
-    def chain_to_root(self, group: str) -> Chain:
+    def chain_to_root(self, group: str) -> ParentChain:
         """The chain from the PodGroup `group`, which need not exist, up to the root of its tree."""
         return self.forest.ancestor_chain(POD_GROUP, group)
 
@@ -661,7 +657,7 @@ class State:
 
     def entity_name(self, pod: Pod) -> str:
         """The name of the entity to which `pod` belongs while it is pending."""
-        return pod.subject if pod.group is None else self.forest.entity_name(pod.group)
+        return pod.subject if pod.group is None else self.forest.root_entity_name(pod.group)
 
     def entity_of(self, pod: Pod) -> Entity | None:
         """The entity to which `pod` belongs; None if it is not pending."""
@@ -671,9 +667,9 @@ class State:
 
     def entity_of_group(self, kind: str, key: str) -> Entity | None:
         """The entity of the pending Pods below a group; None if there are none."""
-        waiting = (leaf for leaf in self.leaves_of(kind, key) if self.members_of(leaf).pending)
+        waiting = (leaf for leaf in self.leaf_group_keys(kind, key) if self.members_of(leaf).pending)
         leaf = next(waiting, None)
-        return None if leaf is None else self.queue.entities[self.forest.entity_name(leaf)]
+        return None if leaf is None else self.queue.entities[self.forest.root_entity_name(leaf)]
 
     def lane_of(self, pod: Pod, now: int) -> Lane | None:
         """The lane of `pod` at `now`; None if it is not pending."""

@@ -13,11 +13,11 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.devices.resource_claims import claim_entries, generated_claim_names
+from ganger.domain.devices.resource_claims import generated_claim_names, parse_claim_entries
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.alpha_groups import alpha_version_of
 from ganger.domain.kube.node_facts import NodeFacts, node_facts
-from ganger.domain.kube.pod_affinity import NAME_LABEL, Peer, peer_of
+from ganger.domain.kube.pod_affinity import NAME_LABEL, Peer, parse_pod_affinity_view
 from ganger.domain.kube.pod_shape import PodShape, shape_of
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.resources import is_sidecar, parse_amounts
@@ -33,10 +33,10 @@ from ganger.domain.state.objects import (
     Group,
     GroupClaims,
     PriorityClassFacts,
-    Rack,
     SchedulingSpec,
+    TopologyDomainRequest,
 )
-from ganger.domain.volumes.facts import volume_needs
+from ganger.domain.volumes.facts import parse_pod_volumes
 
 RUN_SECONDS = "ganger.dev/run-seconds"
 """Annotation: how long the simulated kubelet lets the Pod run, in whole seconds of at most ten digits."""
@@ -102,8 +102,6 @@ class Metadata(msgspec.Struct, gc=False, rename="camel"):
 
 
 class ObservedStatus(msgspec.Struct, gc=False, rename="camel"):
-    """The fields of a Pod's `status` that are read."""
-
     phase: str = "Pending"
     start_time: str | None = None
     nominated_node_name: str | None = None
@@ -123,8 +121,6 @@ class PodManifest(msgspec.Struct, gc=False):
 
 
 class ObjectManifest(msgspec.Struct, gc=False):
-    """An object of any kind."""
-
     metadata: Metadata
 
 
@@ -136,7 +132,7 @@ _decode_labels = msgspec.json.Decoder(dict[str, str] | None).decode
 
 
 def read_pod(raw: msgspec.Raw) -> PodManifest:
-    """The Pod in `raw`. Raises CorruptLog if it is none."""
+    """Decode the Pod in `raw`, or raise CorruptLog."""
     try:
         return _decode_pod(raw)
     except msgspec.DecodeError as error:
@@ -144,7 +140,7 @@ def read_pod(raw: msgspec.Raw) -> PodManifest:
 
 
 def read_status(raw: msgspec.Raw) -> ObservedStatus:
-    """The Pod status in `raw`. Raises CorruptLog if it is none."""
+    """Decode the Pod status in `raw`, or raise CorruptLog."""
     try:
         return _decode_status(raw)
     except msgspec.DecodeError as error:
@@ -208,18 +204,17 @@ def _parse_task_minimums(terms: object) -> Iterator[tuple[str, int]]:
                 continue
 
 
-def _parse_preferred_topology(term: object) -> Rack | None:
+def _parse_preferred_topology(term: object) -> TopologyDomainRequest | None:
     match term:
         case {"key": str(key), "topology": str(topology)}:
-            return Rack(key, is_required=False, topology=topology)
+            return TopologyDomainRequest(key, is_required=False, topology=topology)
         case {"key": str(key)}:
-            return Rack(key, is_required=False)
+            return TopologyDomainRequest(key, is_required=False)
         case _:
             return None
 
 
-def encode_preferred_topology(rack: Rack) -> dict[str, str]:
-    """Return `rack` as the value of `PREFERRED_TOPOLOGY_FIELD`."""
+def encode_preferred_topology(rack: TopologyDomainRequest) -> dict[str, str]:
     return {"key": rack.key, "topology": rack.topology} if rack.topology else {"key": rack.key}
 
 
@@ -229,7 +224,7 @@ def _parse_followers(term: dict[str, Any]) -> Followers:
 
 
 def _parse_group_claims(group: dict[str, Any]) -> GroupClaims:
-    return GroupClaims(claim_entries(group["spec"]), _parse_generated_claims(group.get("status") or {}))
+    return GroupClaims(parse_claim_entries(group["spec"]), _parse_generated_claims(group.get("status") or {}))
 
 
 def _parse_generated_claims(status: dict[str, Any]) -> ClaimStatuses:
@@ -245,7 +240,7 @@ def read_priority_class(raw: msgspec.Raw) -> PriorityClassFacts:
     )
 
 
-def read_budget(key: str, raw: msgspec.Raw) -> DisruptionBudget:
+def read_disruption_budget(key: str, raw: msgspec.Raw) -> DisruptionBudget:
     return parse_budget(key, _decode_json(raw))
 
 
@@ -255,19 +250,23 @@ def simulated_run_us(metadata: Metadata) -> int | None:
     return int(seconds) * SECOND if seconds is not None and is_valid_run_seconds(seconds) else None
 
 
-def topology_request_in(metadata: Metadata) -> Rack | None:
+def topology_request_in(metadata: Metadata) -> TopologyDomainRequest | None:
     annotations = metadata.annotations or {}
     if key := annotations.get(REQUIRED_TOPOLOGY):
-        return Rack(key, is_required=True, narrower=preferred_topology_in(annotations))
+        return TopologyDomainRequest(key, is_required=True, narrower=preferred_topology_in(annotations))
     return preferred_topology_in(annotations)
 
 
-def preferred_topology_in(annotations: Mapping[str, str]) -> Rack | None:
+def preferred_topology_in(annotations: Mapping[str, str]) -> TopologyDomainRequest | None:
     """The topology that a Pod or a job prefers, in the words of Kueue or KAI."""
     if key := annotations.get(PREFERRED_TOPOLOGY):
-        return Rack(key, is_required=False)
+        return TopologyDomainRequest(key, is_required=False)
     key = annotations.get(KAI_PREFERRED)
-    return Rack(key, is_required=False, topology=annotations.get(KAI_TOPOLOGY_NAME, "")) if key else None
+    return (
+        TopologyDomainRequest(key, is_required=False, topology=annotations.get(KAI_TOPOLOGY_NAME, ""))
+        if key
+        else None
+    )
 
 
 class _OwnerReference(msgspec.Struct, gc=False, rename="camel"):
@@ -298,9 +297,10 @@ def owner_pod_uid(metadata: Metadata) -> str | None:
 
 
 def service_subject_in(metadata: Metadata) -> str | None:
-    """Return `Pod.service`. A ReplicaSet is named for its Deployment and the hash of its template.
+    """Return the Deployment, ReplicaSet or StatefulSet of a Pod as `Kind/namespace/name`, or None.
 
-    The Pods that `why` and `whatif` plan are owned by the Deployment itself.
+    A ReplicaSet is named for its Deployment and the hash of its template. The Pods that `why` and `whatif`
+    plan are owned by the Deployment itself.
     """
     owners = _parse_owner_references(bytes(metadata.owner_references), b'"apps/v1"')
     owner = next((each for each in owners if each.controller and each.api_version == "apps/v1"), None)
@@ -358,7 +358,7 @@ class SpecCache:
         """
         alike = self._by_template.get(template)
         if alike is None:
-            alike = self._by_template[template] = self.intern_spec(read_template(template))
+            alike = self._by_template[template] = self.intern_spec(parse_pod_template_spec(template))
         if alike.shape.peer is not None:
             return self.intern_spec(_parse_pod_spec(_decode_json(template), namespace, labels))
         pairs = sorted(labels.items())
@@ -389,13 +389,12 @@ class SpecCache:
             known.clear()
 
 
-def read_template(template: bytes) -> SchedulingSpec:
-    """Parse the `spec` in `template`, for a Pod without namespace and labels."""
+def parse_pod_template_spec(template: bytes) -> SchedulingSpec:
     return _parse_pod_spec(_decode_json(template), "", {})
 
 
 def read_labels(metadata: Metadata) -> dict[str, str]:
-    """The labels in `metadata`. Raises CorruptLog if they are none."""
+    """Decode the labels in `metadata`, or raise CorruptLog."""
     try:
         return _decode_labels(metadata.labels) or {}
     except msgspec.DecodeError as error:
@@ -413,14 +412,14 @@ def _parse_pod_spec(spec: dict[str, Any], namespace: str, labels: dict[str, str]
     deadline_s = seconds if type(seconds) is int and 0 < seconds < 2**31 else None
     return SchedulingSpec(
         shape=shape_of(spec, namespace, labels),
-        peer=peer_of(spec, namespace, labels),
+        peer=parse_pod_affinity_view(spec, namespace, labels),
         priority=spec.get("priority", 0),
         preemption_policy=spec.get("preemptionPolicy", PREEMPT_LOWER),
         scheduler=spec.get("schedulerName", DEFAULT_SCHEDULER),
         gates=tuple(gate["name"] for gate in spec.get("schedulingGates") or ()),
         grace=spec.get("terminationGracePeriodSeconds", 30),
-        volumes=volume_needs(spec),
-        entries=claim_entries(spec),
+        volumes=parse_pod_volumes(spec),
+        entries=parse_claim_entries(spec),
         extended=tuple(_extended_requests(spec)),
         ends=spec.get("restartPolicy") in ("Never", "OnFailure") or deadline_s is not None,
         deadline_s=deadline_s,

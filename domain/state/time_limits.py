@@ -15,9 +15,7 @@ _JOBS: Final = "Job.batch"
 _WORKLOADS: Final = "Workload.kueue.x-k8s.io"
 
 
-class Limit(NamedTuple):
-    """A time limit of `seconds`, counted from `since_us`."""
-
+class TimeLimit(NamedTuple):
     since_us: int
     seconds: int
 
@@ -29,17 +27,17 @@ def job_time_limit(objects: ReadObjects, key: str) -> tuple[int | None, int] | N
 
 
 class TimeLimits:
-    """Follows the limits among `objects`. `revision` is a new object after each change of a limit."""
+    """An index of the time limits of Jobs and Workloads. `revision` is a new object after each change."""
 
     def __init__(self, objects: ReadObjects) -> None:
         self.revision = object()
-        self._workloads: dict[str, tuple[Limit, tuple[_Owner, ...]]] = {}
+        self._workloads: dict[str, tuple[TimeLimit, tuple[_Owner, ...]]] = {}
         """The Workloads whose limit is running."""
-        self._by_subject: dict[str, Limit] | None = None
+        self._by_subject: dict[str, TimeLimit] | None = None
         for key, found in objects.get(_WORKLOADS, {}).items():
-            self.on_object_changed(_WORKLOADS, key, None, found)
+            self.update_for_object(_WORKLOADS, key, None, found)
 
-    def on_object_changed(
+    def update_for_object(
         self, kind: str, key: str, before: ReadObject | None, after: ReadObject | None
     ) -> None:
         """Update the limits after an object of any kind has changed. None stands for a missing object."""
@@ -53,7 +51,7 @@ class TimeLimits:
             if limit is not None:
                 self._workloads[key] = limit
 
-    def workload_limits(self) -> dict[str, Limit]:
+    def workload_limits_by_subject(self) -> dict[str, TimeLimit]:
         """The limit of each Workload, under the subject of its gang and under the subjects of its owners."""
         if self._by_subject is None:
             self._by_subject = limits = {}
@@ -125,7 +123,7 @@ def _parse_job_limit(body: bytes) -> tuple[int | None, int] | None:
 
 
 @lru_cache(maxsize=4096)
-def _parse_workload_limit(body: bytes) -> tuple[Limit, tuple[_Owner, ...]] | None:
+def _parse_workload_limit(body: bytes) -> tuple[TimeLimit, tuple[_Owner, ...]] | None:
     """The limit and the owners of a Workload; None unless it has a limit, is admitted and is unfinished."""
     if b"maximumExecutionTimeSeconds" not in body:
         return None
@@ -141,4 +139,4 @@ def _parse_workload_limit(body: bytes) -> tuple[Limit, tuple[_Owner, ...]] | Non
     except ValueError:
         return None
     used = status.accumulated_past_execution_time_seconds or status.accumulated_past_exexcution_time_seconds
-    return Limit(admitted, seconds - used), workload.metadata.owner_references
+    return TimeLimit(admitted, seconds - used), workload.metadata.owner_references

@@ -17,7 +17,7 @@ _NOT_EXTENDED: Final = (PODS, EPHEMERAL_STORAGE, "storage")
 _NOT_EXTENDED_PREFIXES: Final = ("hugepages-", "attachable-volumes-")
 
 
-class Amounts(msgspec.Struct, frozen=True, array_like=True):
+class ResourceTotals(msgspec.Struct, frozen=True, array_like=True):
     """Amounts of one resource, in base units: cpu in millicores, memory in bytes, others as counts."""
 
     allocatable: int = 0
@@ -33,7 +33,7 @@ class Totals(msgspec.Struct, frozen=True, array_like=True):
     their names are words of a tenant, which others must not see.
     """
 
-    resources: dict[str, Amounts]
+    resources: dict[str, ResourceTotals]
     gangs_running: int
     gangs_waiting: int
     pods_running: int
@@ -43,16 +43,17 @@ class Totals(msgspec.Struct, frozen=True, array_like=True):
 
 def totals_of(state: State) -> Totals:
     """The totals of `state`, with all extended resources that a node has or a DeviceClass serves."""
-    nodes = state.nodes.totals()
+    nodes = state.nodes.allocatable_and_used_totals()
     waiting, pods = _sum_pending_requests(state)
-    offered = {*nodes, *filter(state.devices.class_for_resource, waiting)}
+    offered = {*nodes, *filter(state.devices.class_for_extended_resource, waiting)}
     names = sorted(filter(is_extended_resource, offered))
     others = sorted(filter(is_extended_resource, waiting.keys() - offered), key=gpus_first_key)
     return Totals(
         resources={
-            name: Amounts(*nodes.get(name, (0, 0)), waiting.get(name, 0)) for name in (CPU, MEMORY, *names)
+            name: ResourceTotals(*nodes.get(name, (0, 0)), waiting.get(name, 0))
+            for name in (CPU, MEMORY, *names)
         },
-        gangs_running=len(set(_running_gangs(state))),
+        gangs_running=len(set(_running_gang_names(state))),
         gangs_waiting=sum(not entity.is_pod for entity in state.queue.entities.values()),
         pods_running=sum(state.bound_priorities.values()),
         pods_waiting=pods,
@@ -69,15 +70,15 @@ def _sum_pending_requests(state: State) -> tuple[dict[str, int], int]:
     """Return the summed requests of all pending Pods, by resource, and the number of these Pods."""
     requested: dict[str, int] = {}
     pods = 0
-    waiting = (pod.spec for entity in state.queue.entities.values() for pod in state.pending_of(entity))
-    for spec, count in _run_lengths(waiting):
+    waiting = (pod.spec for entity in state.queue.entities.values() for pod in state.pending_pods_of(entity))
+    for spec, count in _count_consecutive_specs(waiting):
         pods += count
         for resource, amount in spec.shape.requests:
             requested[resource] = requested.get(resource, 0) + count * int(amount)
     return requested, pods
 
 
-def _run_lengths(specs: Iterator[SchedulingSpec]) -> Iterator[tuple[SchedulingSpec, int]]:
+def _count_consecutive_specs(specs: Iterator[SchedulingSpec]) -> Iterator[tuple[SchedulingSpec, int]]:
     """Yield each spec with the number of times that it comes in a row: Pods of one gang share one."""
     last, count = None, 0
     for spec in specs:
@@ -91,8 +92,8 @@ def _run_lengths(specs: Iterator[SchedulingSpec]) -> Iterator[tuple[SchedulingSp
         yield last, count
 
 
-def _running_gangs(state: State) -> Iterator[str]:
+def _running_gang_names(state: State) -> Iterator[str]:
     """The names of the groups that have Pods on nodes; of a tree, that of its root."""
     for group, members in state.members.items():
         if members.bound:
-            yield group if state.forest.has_no_parent(group) else state.forest.entity_name(group)
+            yield group if state.forest.has_no_parent(group) else state.forest.root_entity_name(group)

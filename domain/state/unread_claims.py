@@ -23,9 +23,9 @@ from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import VolumeClaimFacts
 
 
-def evaluable_claimant(state: State, pod: Pod) -> Claimant:
+def claims_that_can_be_evaluated(state: State, pod: Pod) -> Claimant:
     """Return the claims of `pod` without those that cannot be evaluated; all of them for a bound Pod."""
-    claimant = state.claimant(pod)
+    claimant = state.claimant_of(pod)
     if state.observed is None or (pod.node is not None and pod.assumed is None):
         return claimant
     if any(unread_volume_kinds(state, pod)):
@@ -59,13 +59,13 @@ def _unread_kinds_for_claim(state: State, pod: Pod, claim: VolumeClaimFacts) -> 
 
 def unread_device_kinds(state: State, pod: Pod) -> Iterator[Kind]:
     """The kinds that are missing to evaluate the devices of `pod`. They can repeat."""
-    claimant = state.claimant(pod)
-    made = claimant.claim_names()
+    claimant = state.claimant_of(pod)
+    claim_names = claimant.claim_names_by_entry()
     for entry in claimant.entries:
-        if name := made.get(entry.name):
+        if name := claim_names.get(entry.name):
             if _may_be_unread(state, pod, RESOURCE_CLAIM, f"{pod.namespace}/{name}"):
                 yield RESOURCE_CLAIM
-        elif entry.name not in made and _may_be_unread(
+        elif entry.name not in claim_names and _may_be_unread(
             state, pod, RESOURCE_CLAIM_TEMPLATE, f"{pod.namespace}/{entry.template}"
         ):
             yield from never_read_kinds(state, RESOURCE_CLAIM)

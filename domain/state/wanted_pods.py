@@ -16,7 +16,7 @@ ANY_LABEL: Final = "*"
 
 
 class _Summary(msgspec.Struct, frozen=True, rename="camel"):
-    """`wanted_pods` is 0 for a job that is suspended, has ended or is being deleted."""
+    """The Pod counts that ganger stores in a job. It wants 0 if suspended, ended or being deleted."""
 
     wanted_pods: int | None = None
     name_label: str = ""
@@ -51,7 +51,7 @@ def operator_job_of(objects: ReadObjects, pod: Pod) -> str | None:
     return None
 
 
-def will_replace(objects: ReadObjects, lost: Vacancy) -> bool:
+def will_replace_lost_pod(objects: ReadObjects, lost: Vacancy) -> bool:
     """Whether a job or a service is known that goes on making Pods in place of `lost`."""
     return bool(wanted_pod_count(objects, lost.owner or lost.controller))
 

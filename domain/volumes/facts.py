@@ -135,7 +135,7 @@ class AttachmentFacts(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     volume: str
 
 
-def claim_facts(key: str, manifest: Json) -> VolumeClaimFacts:
+def parse_volume_claim(key: str, manifest: Json) -> VolumeClaimFacts:
     metadata, spec = _nested_field(manifest, "metadata"), _nested_field(manifest, "spec")
     annotations = _nested_field(metadata, "annotations")
     owners = metadata.get("ownerReferences") or ()
@@ -159,7 +159,7 @@ def claim_facts(key: str, manifest: Json) -> VolumeClaimFacts:
     )
 
 
-def volume_facts(name: str, manifest: Json) -> VolumeFacts:
+def parse_persistent_volume(name: str, manifest: Json) -> VolumeFacts:
     metadata, spec = _nested_field(manifest, "metadata"), _nested_field(manifest, "spec")
     required, claim = _nested_field(spec, "nodeAffinity").get("required"), _nested_field(spec, "claimRef")
     return VolumeFacts(
@@ -182,23 +182,23 @@ def volume_facts(name: str, manifest: Json) -> VolumeFacts:
     )
 
 
-def storage_class_facts(name: str, manifest: Json) -> StorageClassFacts:
+def parse_storage_class(name: str, manifest: Json) -> StorageClassFacts:
     return StorageClassFacts(
         name=name,
         provisioner=manifest.get("provisioner") or "",
         waits_for_consumer=manifest.get("volumeBindingMode") == "WaitForFirstConsumer",
-        allowed_topologies=tuple(map(_topology_term, manifest.get("allowedTopologies") or ())) or None,
+        allowed_topologies=tuple(map(_parse_topology_term, manifest.get("allowedTopologies") or ())) or None,
     )
 
 
-def csi_node_facts(manifest: Json) -> CsiNodeFacts:
+def parse_csi_node(manifest: Json) -> CsiNodeFacts:
     drivers = _nested_field(manifest, "spec").get("drivers") or ()
     return CsiNodeFacts(
         {each.get("name") or "": _nested_field(each, "allocatable").get("count") for each in drivers}
     )
 
 
-def csi_driver_facts(manifest: Json) -> CsiDriverFacts:
+def parse_csi_driver(manifest: Json) -> CsiDriverFacts:
     spec = _nested_field(manifest, "spec")
     return CsiDriverFacts(
         reports_capacity=bool(spec.get("storageCapacity")),
@@ -206,7 +206,7 @@ def csi_driver_facts(manifest: Json) -> CsiDriverFacts:
     )
 
 
-def capacity_facts(manifest: Json) -> CapacityFacts:
+def parse_storage_capacity(manifest: Json) -> CapacityFacts:
     capacity, largest = manifest.get("capacity"), manifest.get("maximumVolumeSize")
     return CapacityFacts(
         storage_class=manifest.get("storageClassName") or "",
@@ -216,7 +216,7 @@ def capacity_facts(manifest: Json) -> CapacityFacts:
     )
 
 
-def attachment_facts(manifest: Json) -> AttachmentFacts:
+def parse_volume_attachment(manifest: Json) -> AttachmentFacts:
     spec = _nested_field(manifest, "spec")
     return AttachmentFacts(
         driver=spec.get("attacher") or "",
@@ -241,7 +241,7 @@ def _storage_class_name(manifest: Json) -> str:
     return str(_nested_field(manifest, "metadata", "annotations").get(CLASS_ANNOTATION, field))
 
 
-def _topology_term(term: Json) -> SelectorTerm:
+def _parse_topology_term(term: Json) -> SelectorTerm:
     wanted = term.get("matchLabelExpressions") or ()
     return SelectorTerm(
         tuple(Requirement(one.get("key") or "", "In", tuple(one.get("values") or ())) for one in wanted), ()
@@ -262,7 +262,6 @@ def with_claim_ref(volume: Json, claim: VolumeClaimFacts) -> dict[str, Any]:
 
 
 def with_selected_node(claim: Json, node: str) -> dict[str, Any]:
-    """The manifest of `claim`, with the node for which its volume is to be made."""
     return with_annotation(claim, SELECTED_NODE, node)
 
 
@@ -288,8 +287,7 @@ class ClaimUse(msgspec.Struct, frozen=True, gc=False, array_like=True):
     name: str
     ephemeral: bool = False
 
-    def key_for(self, pod: str) -> str:
-        """The key of the claim, for the Pod with the key `pod`."""
+    def claim_key_for_pod(self, pod: str) -> str:
         return f"{pod}-{self.name}" if self.ephemeral else f"{pod.partition('/')[0]}/{self.name}"
 
 
@@ -300,19 +298,18 @@ class VolumeNeeds(msgspec.Struct, frozen=True, gc=False, array_like=True, cache_
     disks: tuple[InlineDisk, ...] = ()
 
     def claim_keys(self, pod: str) -> list[str]:
-        """The keys of the claims, for the Pod with the key `pod`."""
-        return [use.key_for(pod) for use in self.claims]
+        return [use.claim_key_for_pod(pod) for use in self.claims]
 
 
-def volume_needs(spec: Json) -> VolumeNeeds | None:
+def parse_pod_volumes(spec: Json) -> VolumeNeeds | None:
     """Return the claims and inline disks of a Pod spec; None if it has neither, as most have."""
     volumes = spec.get("volumes") or ()
-    claims = dict.fromkeys(use for volume in volumes if (use := _claim_use(volume)))
+    claims = dict.fromkeys(use for volume in volumes if (use := _parse_claim_use(volume)))
     disks = dict.fromkeys(disk for volume in volumes for disk in _inline_disks(volume))
     return VolumeNeeds(tuple(claims), tuple(disks)) if claims or disks else None
 
 
-def _claim_use(volume: Json) -> ClaimUse | None:
+def _parse_claim_use(volume: Json) -> ClaimUse | None:
     if claim := volume.get("persistentVolumeClaim"):
         return ClaimUse(claim.get("claimName") or "")
     return ClaimUse(volume.get("name") or "", ephemeral=True) if "ephemeral" in volume else None

@@ -13,13 +13,13 @@ from ganger.domain.volumes.facts import (
     StorageClassFacts,
     VolumeClaimFacts,
     VolumeFacts,
-    attachment_facts,
-    capacity_facts,
-    claim_facts,
-    csi_driver_facts,
-    csi_node_facts,
-    storage_class_facts,
-    volume_facts,
+    parse_csi_driver,
+    parse_csi_node,
+    parse_persistent_volume,
+    parse_storage_capacity,
+    parse_storage_class,
+    parse_volume_attachment,
+    parse_volume_claim,
 )
 
 StorageFacts: TypeAlias = (
@@ -33,13 +33,13 @@ StorageFacts: TypeAlias = (
 )
 
 _READERS: dict[str, Callable[[str, Json], StorageFacts]] = {
-    "PersistentVolume": volume_facts,
-    "PersistentVolumeClaim": claim_facts,
-    "StorageClass": storage_class_facts,
-    "CSINode": lambda _, manifest: csi_node_facts(manifest),
-    "CSIDriver": lambda _, manifest: csi_driver_facts(manifest),
-    "CSIStorageCapacity": lambda _, manifest: capacity_facts(manifest),
-    "VolumeAttachment": lambda _, manifest: attachment_facts(manifest),
+    "PersistentVolume": parse_persistent_volume,
+    "PersistentVolumeClaim": parse_volume_claim,
+    "StorageClass": parse_storage_class,
+    "CSINode": lambda _, manifest: parse_csi_node(manifest),
+    "CSIDriver": lambda _, manifest: parse_csi_driver(manifest),
+    "CSIStorageCapacity": lambda _, manifest: parse_storage_capacity(manifest),
+    "VolumeAttachment": lambda _, manifest: parse_volume_attachment(manifest),
 }
 
 VOLUME_KIND_NAMES = tuple(_READERS)
@@ -50,7 +50,7 @@ T = TypeVar("T")
 
 
 class VolumeObjects:
-    """Facts by key, for each kind; mutable, owned by one State.
+    """The parsed storage objects of a cluster, by kind and key. It is mutable, and owned by one State.
 
     No answer depends on the order in which they were put.
     """
@@ -83,7 +83,6 @@ class VolumeObjects:
             self.handles[facts.driver, facts.handle] += 1
 
     def remove(self, kind: str, key: str) -> None:
-        """Remove an object, if it is there."""
         facts = self._tables[kind].pop(key, None)
         self._remembered.pop(kind, None)
         if isinstance(facts, VolumeFacts):
@@ -109,7 +108,6 @@ class VolumeObjects:
         return self.classes.get(claim.request.storage_class)
 
     def volume_of(self, claim: VolumeClaimFacts) -> VolumeFacts | None:
-        """The volume that `claim` names, if that exists."""
         return None if claim.volume is None else self.volumes.get(claim.volume)
 
     def has_delayed_binding(self, claim: VolumeClaimFacts) -> bool:

@@ -11,7 +11,7 @@ from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.node_selectors import SelectorTerm, selects_labels
 from ganger.domain.volumes.facts import CapacityFacts, VolumeClaimFacts, VolumeFacts, VolumeRequest
 from ganger.domain.volumes.objects import VolumeObjects
-from ganger.domain.volumes.topology import ReachIndex, label_keys_in, node_matches_terms
+from ganger.domain.volumes.topology import NodeAffinityIndex, label_keys_in, node_matches_terms
 
 
 class DelayedClaim(NamedTuple):
@@ -23,15 +23,16 @@ class DelayedClaim(NamedTuple):
 
 
 class VolumeOffer(NamedTuple):
-    """An existing `volume`, or None for a new one. `capacity` is what the score counts, if that is known."""
+    """A volume that a node offers to a claim: an existing `volume`, or None for a new one.
+
+    `capacity` is what the score counts, if that is known.
+    """
 
     volume: str | None = None
     capacity: int | None = None
 
 
-class VolumeLack(enum.Enum):
-    """The reason why a claim gets no volume on a node."""
-
+class NoVolumeReason(enum.Enum):
     OTHER_NODE = enum.auto()
     SET_ASIDE = enum.auto()
     PROVISIONER = enum.auto()
@@ -40,10 +41,10 @@ class VolumeLack(enum.Enum):
 
 
 class UnservedClaim(NamedTuple):
-    """The claim with this `number` gets no volume."""
+    """The index of a claim that gets no volume on a node, and the reason."""
 
     number: int
-    lack: VolumeLack
+    lack: NoVolumeReason
 
 
 def find_volumes_on_node(
@@ -55,13 +56,13 @@ def find_volumes_on_node(
     """
     for number, claim in enumerate(claims):
         if claim.selected_node not in (None, node.name):
-            return UnservedClaim(number, VolumeLack.OTHER_NODE)
+            return UnservedClaim(number, NoVolumeReason.OTHER_NODE)
     sources: list[VolumeOffer] = []
     for number, claim in enumerate(claims):
         source = _find_existing_volume(objects, claim, node, taken, sources) or _provision_new_volume(
             objects, claim.request, node
         )
-        if isinstance(source, VolumeLack):
+        if isinstance(source, NoVolumeReason):
             return UnservedClaim(number, source)
         sources.append(source)
     return sources
@@ -78,7 +79,7 @@ def relevant_node_labels(objects: VolumeObjects, claim: DelayedClaim) -> set[str
     )
 
 
-def delayed_claim(objects: VolumeObjects, claim: VolumeClaimFacts) -> DelayedClaim:
+def to_delayed_claim(objects: VolumeObjects, claim: VolumeClaimFacts) -> DelayedClaim:
     volume = prebound_volume(objects, claim)
     return DelayedClaim(claim.request, claim.selected_node, None if volume is None else volume.name)
 
@@ -94,7 +95,7 @@ def _find_existing_volume(
     node: NodeFacts,
     taken: Container[str],
     earlier: Sequence[VolumeOffer],
-) -> VolumeOffer | VolumeLack | None:
+) -> VolumeOffer | NoVolumeReason | None:
     """The smallest volume for `claim` on `node`; None if a new one is needed."""
     if claim.selected_node is not None:
         return None
@@ -104,10 +105,10 @@ def _find_existing_volume(
         return (
             VolumeOffer(own.name, own.size)
             if node_matches_terms(own.affinity, node.labels)
-            else VolumeLack.SET_ASIDE
+            else NoVolumeReason.SET_ASIDE
         )
     used = [source.volume for source in earlier]
-    groups = objects.cached("PersistentVolume", _index_available_volumes, claim.request).reachable_groups(
+    groups = objects.cached("PersistentVolume", _index_available_volumes, claim.request).item_groups_for_node(
         node.labels
     )
     firsts = (
@@ -118,36 +119,38 @@ def _find_existing_volume(
     return None if best is None else VolumeOffer(best.name, best.size)
 
 
-def _index_available_volumes(objects: VolumeObjects, request: VolumeRequest) -> ReachIndex[VolumeFacts]:
-    return ReachIndex((volume.affinity, volume) for volume in available_volumes(objects, request))
+def _index_available_volumes(
+    objects: VolumeObjects, request: VolumeRequest
+) -> NodeAffinityIndex[VolumeFacts]:
+    return NodeAffinityIndex((volume.affinity, volume) for volume in available_volumes(objects, request))
 
 
 def _provision_new_volume(
     objects: VolumeObjects, request: VolumeRequest, node: NodeFacts
-) -> VolumeOffer | VolumeLack:
+) -> VolumeOffer | NoVolumeReason:
     storage_class = objects.classes[request.storage_class]
     if not storage_class.has_provisioner:
-        return VolumeLack.PROVISIONER
+        return NoVolumeReason.PROVISIONER
     if not node_matches_terms(storage_class.allowed_topologies, node.labels):
-        return VolumeLack.TOPOLOGY
+        return NoVolumeReason.TOPOLOGY
     driver = objects.drivers.get(storage_class.provisioner)
     if driver is None or not driver.reports_capacity:
         return VolumeOffer()
-    reports = capacities_on(objects, storage_class.name, node)
+    reports = storage_capacities_on(objects, storage_class.name, node)
     enough = next((each for each in reports if each.largest_volume >= request.size), None)
-    return VolumeLack.CAPACITY if enough is None else VolumeOffer(capacity=enough.capacity)
+    return NoVolumeReason.CAPACITY if enough is None else VolumeOffer(capacity=enough.capacity)
 
 
-def capacities_on(objects: VolumeObjects, storage_class: str, node: NodeFacts) -> list[CapacityFacts]:
+def storage_capacities_on(objects: VolumeObjects, storage_class: str, node: NodeFacts) -> list[CapacityFacts]:
     """The CSIStorageCapacities of a class for `node`, by name."""
-    groups = objects.cached("CSIStorageCapacity", _index_capacities, storage_class).reachable_groups(
+    groups = objects.cached("CSIStorageCapacity", _index_capacities, storage_class).item_groups_for_node(
         node.labels
     )
     return [objects.capacities[key] for key in sorted(key for group in groups for key in group)]
 
 
-def _index_capacities(objects: VolumeObjects, storage_class: str) -> ReachIndex[str]:
-    return ReachIndex(
+def _index_capacities(objects: VolumeObjects, storage_class: str) -> NodeAffinityIndex[str]:
+    return NodeAffinityIndex(
         ((SelectorTerm(each.topology, ()),) if each.topology else None, key)
         for key, each in objects.capacities.items()
         if each.storage_class == storage_class and each.topology is not None
@@ -173,7 +176,7 @@ def capacity_score(claims: Sequence[DelayedClaim], sources: Sequence[VolumeOffer
 # Which existing volume can serve a claim. Source: k8s.io/component-helpers, FindMatchingVolume.
 
 
-class VolumeFlaw(enum.StrEnum):
+class VolumeMismatch(enum.StrEnum):
     """The reason why a volume does not serve a request, as words that follow the volume's name."""
 
     DELETING = "is being deleted"
@@ -185,9 +188,9 @@ class VolumeFlaw(enum.StrEnum):
     LABELS = "does not match the selector of the claim"
 
 
-def volume_mismatch(volume: VolumeFacts, request: VolumeRequest) -> VolumeFlaw | None:
-    """The first flaw, in the order of VolumeFlaw; None if `volume` serves `request`."""
-    found = (
+def find_volume_mismatch(volume: VolumeFacts, request: VolumeRequest) -> VolumeMismatch | None:
+    """Return the first reason why `volume` cannot serve `request`; None if it can."""
+    mismatches = (
         volume.deleting,
         volume.size < request.size,
         volume.mode != request.mode,
@@ -196,26 +199,28 @@ def volume_mismatch(volume: VolumeFacts, request: VolumeRequest) -> VolumeFlaw |
         volume.storage_class != request.storage_class,
         not selects_labels(request.selector, volume.labels),
     )
-    return list(VolumeFlaw)[found.index(True)] if any(found) else None
+    return list(VolumeMismatch)[mismatches.index(True)] if any(mismatches) else None
 
 
 def available_volumes(objects: VolumeObjects, request: VolumeRequest) -> list[VolumeFacts]:
     """The volumes without a claim which serve `request`, by size and name."""
     unclaimed = objects.volumes_with_claim_ref(None)
     return [
-        each for each in unclaimed if each.phase == "Available" and volume_mismatch(each, request) is None
+        each
+        for each in unclaimed
+        if each.phase == "Available" and find_volume_mismatch(each, request) is None
     ]
 
 
 def prebound_volume(objects: VolumeObjects, claim: VolumeClaimFacts) -> VolumeFacts | None:
     """The volume whose `claimRef` names `claim`. Its class and its labels do not matter."""
-    harmless = (None, VolumeFlaw.CLASS, VolumeFlaw.LABELS)
+    harmless = (None, VolumeMismatch.CLASS, VolumeMismatch.LABELS)
     naming = objects.volumes_with_claim_ref(claim.key)
     return next(
         (
             each
             for each in naming
-            if each.refers_to_claim(claim) and volume_mismatch(each, claim.request) in harmless
+            if each.refers_to_claim(claim) and find_volume_mismatch(each, claim.request) in harmless
         ),
         None,
     )

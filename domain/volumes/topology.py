@@ -55,7 +55,7 @@ def _narrowest_requirement(term: SelectorTerm) -> Requirement | None:
     return min(listed, key=lambda each: (each.key != HOSTNAME, each.key in _CURRENT_KEYS), default=None)
 
 
-class ReachIndex(Generic[T]):
+class NodeAffinityIndex(Generic[T]):
     """Finds the items that a node can reach, without a look at the others.
 
     A cluster with local disks has as many affinities as nodes. Each is filed under a label that it requires.
@@ -67,7 +67,7 @@ class ReachIndex(Generic[T]):
             grouped.setdefault(terms, []).append(item)
         self._groups = list(grouped.items())
         self.keys = {key for terms in grouped for key in label_keys_in(terms)}
-        """The labels that `reachable_groups` reads."""
+        """The labels that `item_groups_for_node` reads."""
         self._by_label: dict[str, dict[str, list[int]]] = {}
         self._unfiled: list[int] = []
         for number, terms in enumerate(grouped):
@@ -81,7 +81,7 @@ class ReachIndex(Generic[T]):
         for value in required.values:
             self._by_label.setdefault(required.key, {}).setdefault(value, []).append(number)
 
-    def reachable_groups(self, labels: Mapping[str, str]) -> list[list[T]]:
+    def item_groups_for_node(self, labels: Mapping[str, str]) -> list[list[T]]:
         """The items for a node with `labels`. Those with equal terms are one group, in their given order."""
         numbers = self._unfiled.copy()
         for key, by_value in self._by_label.items():

@@ -17,11 +17,11 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.state.state import State
 from ganger.domain.workloads.controllers import kueue
-from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.pods_of_jobs import manifest_name, qualified_kind
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
-from ganger.domain.workloads.read_scope import is_not_installed
+from ganger.domain.workloads.read_scope import is_crd_not_installed
 from ganger.domain.workloads.validation.batch_rules import GENERATED_LABELS
 from ganger.domain.workloads.validation.manifest_faults import raise_if_invalid
 
@@ -49,7 +49,7 @@ _ECHOED_PATCH: Final = re.compile(r'^.*?patch: Invalid value: "(?:[^"\\]|\\.)*":
 _ECHOED_TEMPLATE: Final = re.compile(r"(?<=spec\.template: Invalid value: ).*?\}(?=: field is immutable)")
 
 
-def ref_of(manifest: Manifest, namespace: str) -> Ref:
+def validated_ref_of(manifest: Manifest, namespace: str) -> Ref:
     """Return what `manifest` names, in `namespace` if it names none. Raise BadRequest if it is unnamed."""
     for field in ("apiVersion", "kind"):
         if not isinstance(manifest.get(field), str):
@@ -91,7 +91,7 @@ def build_apply_patch(manifest: Manifest, stored: Manifest, *, is_strategic: boo
     """
     last = None
     with suppress(DecodeError):  # an object that was not made by `kubectl apply` has no such annotation
-        last = json.decode(Section(stored).at("metadata", "annotations").text(_LAST_APPLIED))
+        last = json.decode(ManifestSection(stored).at("metadata", "annotations").text(_LAST_APPLIED))
     return _diff_to_patch(last, with_last_applied(manifest), "", is_strategic)
 
 
@@ -152,7 +152,7 @@ class ServerRefusal(NamedTuple):
     status: int
     message: str
 
-    def doubt_clause(self, earlier: Sequence[Manifest], *, deletes: bool) -> str:
+    def why_apply_may_succeed(self, earlier: Sequence[Manifest], *, deletes: bool) -> str:
         """Return a clause on why a real apply may succeed. Raise BadRequest if it would be refused.
 
         A dry run does not store the `earlier` manifests. With `deletes`, the change also deletes objects.
@@ -168,7 +168,7 @@ class ServerRefusal(NamedTuple):
         for each in earlier if re.search(r"(not|was) found", message) else ():
             kind, name = each["kind"], each["metadata"].get("name")
             if name and kind.lower() in message.lower() and re.search(rf'[" ]{re.escape(name)}[" ]', message):
-                return _needs_object_clause(each)
+                return _needs_uncreated_object_clause(each)
         if "exceeded quota" in message and (
             deletes or any(each["kind"] == "ResourceQuota" for each in earlier)
         ):
@@ -181,7 +181,7 @@ class ServerRefusal(NamedTuple):
 def unserved_kind_clause(ref: Ref, manifest: Manifest, earlier: Sequence[Manifest]) -> str:
     """Return a clause if an `earlier` manifest defines this unserved kind; else raise BadRequest."""
     if (definition := _find_crd(manifest, earlier)) is not None:
-        return _needs_object_clause(definition)
+        return _needs_uncreated_object_clause(definition)
     raise _refusal_error(ref, f'no matches for kind "{ref.kind}" in version "{manifest["apiVersion"]}"')
 
 
@@ -189,7 +189,7 @@ def validate_kinds_installed(state: State, manifests: Sequence[Manifest], others
     """Raise BadRequest for a job whose kind the cluster is known to lack, unless `others` have its CRD."""
     for each in manifests:
         reader = readers_in(state).get(qualified_kind(each))
-        if reader and is_not_installed(state, reader.declared.kind) and not _find_crd(each, others):
+        if reader and is_crd_not_installed(state, reader.declared.kind) and not _find_crd(each, others):
             rule = f"the kind is not installed: the cluster does not serve {reader.declared.kind.resource}"
             raise_if_invalid(each, [faults.invalid("kind", each["kind"], rule)])
 
@@ -203,7 +203,7 @@ def _find_crd(manifest: Manifest, others: Sequence[Manifest]) -> Manifest | None
     return None
 
 
-def _needs_object_clause(manifest: Manifest) -> str:
+def _needs_uncreated_object_clause(manifest: Manifest) -> str:
     return f"it needs {manifest['kind']} {manifest_name(manifest)}, which a dry run does not create"
 
 

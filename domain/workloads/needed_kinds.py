@@ -51,27 +51,32 @@ CLAIM_RESOURCES: Final = frozenset(kind.resource for kind in CLAIM_KINDS)
 
 _READ: Final = {(kind.group, kind.name): kind.versions for kind in (*KINDS, *_ONLY_READ)}
 
-OWN: Final = {(kind.group, kind.name): kind for kind in KINDS}
+SCHEDULING_KINDS_BY_NAME: Final = {(kind.group, kind.name): kind for kind in KINDS}
 """The kinds that scheduling reads, by API group and name."""
 DECLARED: Final = {(each.kind.group, each.kind.name): each for each in (*READ_KINDS, LEASE)}
-"""The same for the kinds that are only read."""
+"""The kinds that are only read, by API group and name."""
 EVENTS: Final = frozenset({("", "Event"), ("events.k8s.io", "Event")})
 
 
 def is_needed_kind(api_group: str, kind: str) -> bool:
     """Whether objects of this kind can matter to the start of a job."""
     name = api_group, kind
-    return name in OWN or name in EVENTS or name in DECLARED or adapter_for_kind(*name) is not None
+    return (
+        name in SCHEDULING_KINDS_BY_NAME
+        or name in EVENTS
+        or name in DECLARED
+        or adapter_for_kind(*name) is not None
+    )
 
 
 def is_read_only_kind(api_group: str, kind: str) -> bool:
     """Whether a kind is no gang, no Event and none of ganger's own: where Pods fit is known without it."""
     name = api_group, kind
-    return name not in OWN and name not in EVENTS and adapter_for_kind(*name) is None
+    return name not in SCHEDULING_KINDS_BY_NAME and name not in EVENTS and adapter_for_kind(*name) is None
 
 
 def optional_resources(needed: Sequence[Kind]) -> frozenset[str]:
-    """The resources that are only read.
+    """Return the `needed` resources without which ganger still knows where Pods fit.
 
     Events are not, if another system reports in them why a gang waits.
     """
@@ -84,7 +89,7 @@ def listed_kind_name(api_group: str, kind: str) -> str | None:
     """Return the name of a kind in KindListed; None if no answer depends on whether it was listed."""
     if (api_group, kind) in DECLARED or is_read_only_kind(api_group, kind):
         return f"{kind}.{api_group}".removesuffix(".")
-    own = OWN.get((api_group, kind))
+    own = SCHEDULING_KINDS_BY_NAME.get((api_group, kind))
     return kind if (api_group, kind) in EVENTS or own is NODE or own in CLAIM_KINDS else None
 
 
@@ -95,18 +100,18 @@ def kind_read_order(api_group: str, kind: str) -> int:
         return len(KINDS) + 2
     if is_read_only_kind(api_group, kind):
         return len(KINDS)
-    known = OWN.get((api_group, kind))
+    scheduling_kind = SCHEDULING_KINDS_BY_NAME.get((api_group, kind))
     return (
         len(KINDS) + 1
-        if known is POD
-        else KINDS.index(known)
-        if known is not None
+        if scheduling_kind is POD
+        else KINDS.index(scheduling_kind)
+        if scheduling_kind is not None
         else KINDS.index(POD_GROUP)
     )
 
 
 def needed_api_groups(declarations: Iterable[JobKind]) -> frozenset[str]:
-    return GROUPS | {each.job_kind.group for each in declarations}
+    return GROUPS | {each.declared_kind.group for each in declarations}
 
 
 def needed_kinds(served: Iterable[Kind], declarations: Iterable[JobKind] = ()) -> list[Kind]:
@@ -114,7 +119,7 @@ def needed_kinds(served: Iterable[Kind], declarations: Iterable[JobKind] = ()) -
 
     The first of `versions` is the one to read.
     """
-    own = {(each.job_kind.group, each.spec.kind): each.spec.versions for each in declarations}
+    own = {(each.declared_kind.group, each.spec.kind): each.spec.versions for each in declarations}
     needed = [
         _with_preferred_versions(own.get(name) or _READ.get(name, ()), kind)
         for kind in served

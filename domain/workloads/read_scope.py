@@ -44,7 +44,7 @@ def forbidden_resources(state: State) -> tuple[str, ...]:
     return () if state.observed is None else _parse_forbidden_resources(*state.observed.lacks)
 
 
-def is_forbidden(state: State, kind: Kind) -> bool:
+def is_listing_forbidden(state: State, kind: Kind) -> bool:
     """Whether `kubectl get KIND -A` would be refused. The sentence about kubectl has no API group."""
     forbidden = forbidden_resources(state)
     return kind.resource in forbidden or kind.plural in forbidden
@@ -114,11 +114,12 @@ def has_listed_all(state: State, kind: Kind) -> bool:
     return not any(lack.partition(" ")[0] == kind.resource for lack in observed.lacks)
 
 
-def is_not_installed(state: State, kind: Kind) -> bool:
+def is_crd_not_installed(state: State, kind: Kind) -> bool:
     """Whether ganger has listed a running cluster, which does not serve this kind of custom resource."""
     if state.observed is None or state.observed.source != "api" or not _has_listed_from_server(state):
         return False
-    is_unread = is_forbidden(state, kind) or not has_listed_all(state, kind)  # its list may have failed
+    # Its list may have failed.
+    is_unread = is_listing_forbidden(state, kind) or not has_listed_all(state, kind)
     return (
         "." in kind.group and not is_unread and all(name != kind.qualified_name for name, _ in state.listed)
     )
@@ -132,16 +133,15 @@ def lacks_other_namespaces(state: State, *, for_certain: bool = False) -> bool:
     """
     if readable_namespaces(state) or (state.observed is not None and SOME_NAMESPACES in state.observed.lacks):
         return True
-    is_told = is_single_moment(state) and _has_listed_from_server(state)
+    is_told = is_snapshot_without_history(state) and _has_listed_from_server(state)
     if state.observed is not None and (state.observed.source == "api" or is_told):
         return any(lack.startswith(f"{POD.resource} ") for lack in state.observed.lacks)
     return (
         not for_certain
-        and is_single_moment(state)
+        and is_snapshot_without_history(state)
         and len({pod.namespace for pod in state.pods.values()}) == 1
     )
 
 
-def is_single_moment(state: State) -> bool:
-    """Whether the log has one moment of its cluster, and no past."""
+def is_snapshot_without_history(state: State) -> bool:
     return state.observed is not None and set(state.observed.source.split(" and ")) <= set(SNAPSHOT_SOURCES)

@@ -18,7 +18,7 @@ from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
-    from ganger.domain.workloads.gang_systems.adapter import Adapter
+    from ganger.domain.workloads.gang_systems.adapter import GangSystemAdapter
 
 VOLUMES: Final = CauseKind.VOLUMES.value
 RESOURCE_CLAIMS: Final = CauseKind.RESOURCE_CLAIMS.value
@@ -84,7 +84,7 @@ def unknown_plugins(
 
 def _custom_schedulers(
     cluster: HasManifests, pods: Sequence[Pod], group: Group | None
-) -> "dict[str, Adapter | None]":
+) -> "dict[str, GangSystemAdapter | None]":
     """The schedulers of `pods` but for the default one, with their adapters."""
     from ganger.domain.workloads.gang_systems.registry import adapter_for_scheduler
 
@@ -127,7 +127,7 @@ def unjudged_gang_fields(
     return [each for each in dict.fromkeys(found) if not (all_fit and each == MINIMUM_OF_TASKS)]
 
 
-def find_topology_alias(state: State, system: "Adapter | None", group: Group | None) -> str | None:
+def find_topology_alias(state: State, system: "GangSystemAdapter | None", group: Group | None) -> str | None:
     """A level of topology in the tree of `group` that no node has as a label, if `system` has aliases."""
     if system is None or group is None or not system.topology_aliases:
         return None

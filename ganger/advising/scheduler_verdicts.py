@@ -13,7 +13,7 @@ from ganger.domain.workloads.trimming.verdicts import ADMITTED, EVENT
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
-    from ganger.domain.workloads.gang_systems.adapter import Adapter
+    from ganger.domain.workloads.gang_systems.adapter import GangSystemAdapter
 
 
 class HasManifests(Protocol):
@@ -87,7 +87,7 @@ def is_admitted(cluster: Cluster, state: State, group: Group | None) -> bool | N
     return None if said is None else said.status == "True"
 
 
-def gang_system_adapter(cluster: HasManifests, group: Group | None) -> "Adapter | None":
+def gang_system_adapter(cluster: HasManifests, group: Group | None) -> "GangSystemAdapter | None":
     """The adapter for the system of `group`; None if that is Kubernetes, or there is no group."""
     if group is None or not group.foreign:
         return None
@@ -102,9 +102,9 @@ def is_declared_by_labels(cluster: HasManifests, group: Group) -> bool:
     """Whether the two labels of its Pods declare `group`."""
     if (system := gang_system_adapter(cluster, group)) is None:
         return False
-    from ganger.domain.workloads.gang_systems.labelled import Labelled
+    from ganger.domain.workloads.gang_systems.labelled import PodLabelGangAdapter
 
-    return isinstance(system, Labelled)
+    return isinstance(system, PodLabelGangAdapter)
 
 
 def verdicts_about(cluster: Cluster, state: State, group: Group) -> Iterator[VerdictObserved]:
@@ -135,7 +135,7 @@ def _verdict_subjects(state: State, record: Pod | Group) -> list[str]:
     """Return the subjects with the verdicts about `record`. Those of Pods are also under their PodGroup."""
     if isinstance(record, Pod):
         return [record.subject if record.group is None else f"{POD_GROUP}/{record.group}"]
-    leaves = (f"{POD_GROUP}/{leaf}" for leaf in state.leaves_of(record.kind, record.key))
+    leaves = (f"{POD_GROUP}/{leaf}" for leaf in state.leaf_group_keys(record.kind, record.key))
     return list(dict.fromkeys((record.subject, *leaves)))
 
 

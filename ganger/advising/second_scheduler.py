@@ -16,7 +16,11 @@ from msgspec.structs import replace
 
 from ganger.advising.not_judged import UNREAD_PODS, unjudged_factors, unknown_plugins
 from ganger.advising.unjudged_reasons import kind_of_reason, unjudged_reasons_for
-from ganger.domain.describing.advice import advice_on_binding, advice_on_entity, with_not_judged
+from ganger.domain.describing.advice import (
+    advice_if_binding_is_unfit,
+    advice_on_entity,
+    with_unmodelled_rules,
+)
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER
@@ -91,7 +95,7 @@ class SecondScheduler:
         )
 
     def _advise_on_binding(self, pod: Pod, node: str, at: int) -> ev.Advised | None:
-        advice = advice_on_binding(self.state, pod, node, at)
+        advice = advice_if_binding_is_unfit(self.state, pod, node, at)
         if advice is None or (
             advice.message in _LIFTED_BY_OTHER_PODS and self._may_have_parallel_bindings(pod)
         ):
@@ -100,7 +104,7 @@ class SecondScheduler:
         not_judged = unknown_plugins(self._cluster, self.state, [pod], group)
         if pod.spec.shape.peer is not None and lacks_other_namespaces(self.state):
             not_judged.append(UNREAD_PODS)  # its affinity may be to those
-        return with_not_judged(advice, tuple(not_judged))
+        return with_unmodelled_rules(advice, tuple(not_judged))
 
     def _may_have_parallel_bindings(self, pod: Pod) -> bool:
         """Whether other Pods of its group, or equal ones, may have a node whose binding is on its way.
@@ -111,7 +115,7 @@ class SecondScheduler:
         if pod.group is not None:
             return len(state.members_of(pod.group).pending) > 1
         singles = (entity for entity in state.queue.entities.values() if entity.is_pod)
-        others = (other for entity in singles for other in state.pending_of(entity) if other is not pod)
+        others = (other for entity in singles for other in state.pending_pods_of(entity) if other is not pod)
         return any(other.spec == pod.spec for other in others)
 
     def _advise_on_verdict(self, verdict: ev.VerdictObserved) -> ev.Advised | None:
@@ -142,13 +146,13 @@ class SecondScheduler:
         advice = advice_on_entity(state, entity, state.at) if entity.gate is None else None
         if advice is None or advice.agreement == ev.AGREES:
             return advice
-        pods = list(state.pending_of(entity))
+        pods = list(state.pending_pods_of(entity))
         messages = (pod.condition.message for pod in pods if pod.condition is not None)
         reasons = unjudged_reasons_for(state, pods, messages)
         named = (kind_of_reason(reason).value for reason in reasons)
         group = None if entity.is_pod else state.group_of(entity.name)
         others = unjudged_factors(self._cluster, state, pods, group, refused_then=False)
-        return with_not_judged(advice, tuple(dict.fromkeys((*named, *others))))
+        return with_unmodelled_rules(advice, tuple(dict.fromkeys((*named, *others))))
 
 
 def first_verdict_of_attempt(cluster: Cluster, group: str, position: int) -> int:

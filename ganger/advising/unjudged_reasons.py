@@ -27,7 +27,10 @@ from ganger.domain.nodes.plugins.registry import NODE_FILTERS
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import never_read_kinds
-from ganger.domain.workloads.controllers.unlisted_capacity import listed_resources, resources_in_use
+from ganger.domain.workloads.controllers.unlisted_capacity import (
+    allocatable_resource_names,
+    scheduler_resource_pairs,
+)
 
 _REASONS_PREFIX = "nodes are available: "
 
@@ -115,17 +118,17 @@ def extender_managed_resources(state: State, pods: Sequence[Pod], messages: Sequ
     Pods with the resource, or it gives a reason of its own while nodes list other resources of the vendor.
     """
     asked = {name for spec in {pod.spec for pod in pods} for name, _ in spec.shape.requests if "/" in name}
-    listed = listed_resources(state) if asked else frozenset()
+    listed = allocatable_resource_names(state) if asked else frozenset()
     vendors, reasons = {name.partition("/")[0] for name in listed}, unjudged_reasons(messages)
     has_own_reason = CauseKind.PLUGIN in map(kind_of_reason, reasons)
     return tuple(
         name
         for name in sorted(asked - listed)
-        if state.devices.class_for_resource(name) is None
+        if state.devices.class_for_extended_resource(name) is None
         and not any(insufficient_text(name) in each for each in messages)
         if (has_own_reason and name.partition("/")[0] in vendors)
         or any(map(_EXTENDER_FAILURE.search, reasons))
-        or (pods[0].spec.scheduler, name) in resources_in_use(state)
+        or (pods[0].spec.scheduler, name) in scheduler_resource_pairs(state)
     )
 
 

@@ -9,7 +9,7 @@ from ganger.domain.state.objects import Pod, PodStage
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import never_read_kinds, unread_device_kinds, unread_volume_kinds
 from ganger.domain.workloads.jobs.owners import normalize_kind
-from ganger.domain.workloads.read_scope import forbidden_resources, is_forbidden
+from ganger.domain.workloads.read_scope import forbidden_resources, is_listing_forbidden
 
 _IF_STARTED: Final = ", unless it has only just started"
 
@@ -45,7 +45,7 @@ def missing_rbac_rule(state: State, kinds: Sequence[Kind]) -> str | None:
     if is_recorded and not forbidden_resources(state):
         resources = ", ".join(kind.resource for kind in kinds)
         return f"the ClusterRole of the recorder needs `list` and `watch` on {resources}{_IF_STARTED}"
-    resources = ", ".join(kind.resource for kind in kinds if is_forbidden(state, kind))
+    resources = ", ".join(kind.resource for kind in kinds if is_listing_forbidden(state, kind))
     return f"your ClusterRole needs `list` on {resources}" if resources else None
 
 
@@ -67,9 +67,9 @@ def describe_unread_kinds(state: State, kinds: Sequence[Kind]) -> str:
     slices = sorted(state.devices.not_understood) if RESOURCE_SLICE in kinds else []
     missing = [kind for kind in kinds if kind is not RESOURCE_SLICE or not slices]
     sentences = [f"ganger does not understand ResourceSlice {first_few(slices)}"] if slices else []
-    if forbidden := [kind.plural for kind in missing if is_forbidden(state, kind)]:
+    if forbidden := [kind.plural for kind in missing if is_listing_forbidden(state, kind)]:
         sentences.append(f"ganger could not read {', '.join(dict.fromkeys(forbidden))}")
-    if allowed := [kind for kind in missing if not is_forbidden(state, kind)]:
+    if allowed := [kind for kind in missing if not is_listing_forbidden(state, kind)]:
         sentences.append(save_kinds_sentence(allowed))
     return ". ".join(sentences)
 
@@ -83,7 +83,7 @@ def _has_unread_allocations(state: State) -> bool:
     no_claims = never_read_kinds(state, RESOURCE_CLAIM)
     for pod in state.pods.values():
         if needs_devices(state, pod) and state.stage_of(pod) is PodStage.BOUND:
-            names = state.claimant(pod).claim_names().values()
+            names = state.claimant_of(pod).claim_names_by_entry().values()
             if no_claims or any(
                 name and f"{pod.namespace}/{name}" not in state.devices.claims for name in names
             ):

@@ -12,8 +12,8 @@ from ganger.domain.log.events import NodeAdded, NotUnderstood, PodAdded
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_scope import (
     _has_listed_from_server,
-    is_forbidden,
-    is_single_moment,
+    is_listing_forbidden,
+    is_snapshot_without_history,
     readable_namespaces,
 )
 from ganger.worker.cluster import Cluster
@@ -37,9 +37,9 @@ def unread_nodes(cluster: Cluster, state: State) -> UnreadNodes | None:
     if not state.node_records and not any(
         cluster.log.events_of_type(NodeAdded.__name__, until=state.position, limit=1)
     ):
-        advice = "" if is_forbidden(state, NODE) else f". {_SAVE_NODES}"
+        advice = "" if is_listing_forbidden(state, NODE) else f". {_SAVE_NODES}"
         return UnreadNodes(f"no Node was read{advice}", all_of_them=True)
-    if is_single_moment(state):
+    if is_snapshot_without_history(state):
         return None
     names = sorted(_unread_nodes_with_pods(cluster, state))
     if not names:
@@ -76,7 +76,7 @@ def deleted_nodes_with_pods(cluster: Cluster, state: State) -> set[str]:
     missing = _missing_nodes_with_pods(state)
     if not state.node_records:
         return {name for name in missing if was_ever_in_log(cluster, state, f"{NODE.name}/{name}")}
-    if is_single_moment(state) and _has_listed_from_server(state):
+    if is_snapshot_without_history(state) and _has_listed_from_server(state):
         return {name for name in missing if not _is_node_unreadable(cluster, state, name)}
     return missing.difference(_unread_nodes_with_pods(cluster, state))
 

@@ -146,10 +146,10 @@ def _expand_job_to_pods(document: Document) -> list[Document]:
 
 def read_job_kinds(paths: Sequence[str | PastedText]) -> "tuple[JobKind, ...]":
     """The declarations in `paths`. Raises CannotDo if there is no such file, and BadRequest."""
-    from ganger.domain.workloads.own_kinds import read_declarations
+    from ganger.domain.workloads.user_job_kinds import parse_job_kinds
 
     documents = (each for path in paths for each in _documents_in(path, recursive=False))
-    return read_declarations((each.value, each.location) for each in documents)
+    return parse_job_kinds((each.value, each.location) for each in documents)
 
 
 def read_configuration(path: str | PastedText) -> Manifests:

@@ -151,8 +151,8 @@ def objects_affected_by(state: State, event: ev.Event) -> list[tuple[str, str]]:
 
 def _pods_reporting_incomplete(state: State, kind: str, key: str, at: int) -> Iterator[str]:
     """The Pods below a group that have reported that their tree is incomplete."""
-    for leaf in state.leaves_of(kind, key):
-        entity = state.queue.entities.get(state.forest.entity_name(leaf))
+    for leaf in state.leaf_group_keys(kind, key):
+        entity = state.queue.entities.get(state.forest.root_entity_name(leaf))
         if entity is not None and is_incomplete_condition_due(entity, at):
             yield from state.members_of(leaf).pending
 

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from ganger.domain.findings.phrase import Ref, sees_all
+from ganger.domain.findings.phrase import Ref, always_visible
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.log.events import PodGroupAdded
 from ganger.domain.log.upcasters import EVENT_READER
@@ -41,7 +41,9 @@ class GroupTitles:
         """The job that owns another system's gang; else `subject` itself."""
         return self._cached_origin(subject).job or subject
 
-    def replace_kinds_in(self, text: str, namespace: str, sees: Callable[[str], bool] = sees_all) -> str:
+    def replace_kinds_in(
+        self, text: str, namespace: str, sees: Callable[[str], bool] = always_visible
+    ) -> str:
         """`text` with the cluster's kinds for the groups that one `sees`. A bare name is in `namespace`."""
 
         def original_kind(found: re.Match[str]) -> str:

@@ -12,7 +12,7 @@ import msgspec
 from msgspec import UNSET
 
 from ganger.advising.logged_advice import ADVISED, decode_advice
-from ganger.domain.describing.changed_fields import changed_fields
+from ganger.domain.describing.changed_fields import describe_changed_fields
 from ganger.domain.describing.event_summaries import summarize_event
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind
@@ -285,7 +285,7 @@ def _build_entry(
     changed: Sequence[str] = ()
     if isinstance(payload, PodAdded | PodUpdated) and payload.object is not UNSET:
         if payload.key in pods:
-            changed = tuple(changed_fields(pods[payload.key], payload.object))
+            changed = tuple(describe_changed_fields(pods[payload.key], payload.object))
         pods[payload.key] = payload.object
     elif isinstance(payload, PodPlaced) and payload.pod in pods:
         pods[payload.pod] = _with_node_name(pods[payload.pod], payload.node)

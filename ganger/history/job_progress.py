@@ -48,7 +48,7 @@ def progress_of(state: State, subject: str) -> PodSetProgress | None:
     record = record_of(state, *subject.split("/", 1))
     if not isinstance(record, Group):
         return _progress_of_pods(subject, [record]) if isinstance(record, Pod) else None
-    leaves = set(state.leaves_of(record.kind, record.key))
+    leaves = set(state.leaf_group_keys(record.kind, record.key))
     pods = [pod for pod in state.pods.values() if pod.group in leaves]
     return _progress_of_pods(subject, pods) if pods else None
 

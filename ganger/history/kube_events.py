@@ -12,7 +12,7 @@ from ganger.domain.describing.kube_events import (
     Preemptor,
     RegardedPod,
     WholeClusterView,
-    occurrences_of_event,
+    kube_events_caused_by,
 )
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.kinds import EVENT, EVENT_OF_GROUP, POD, kind_named
@@ -43,8 +43,8 @@ def events_about_pod(cluster: Cluster, key: str, *, until: int | None = None) ->
     )
     recorder = EventAggregator()
     for event in _decode_events(stored_events_of(cluster.log, POD, key, until=until)):
-        for occurrence in occurrences_of_event(event, pod):
-            recorder.record(occurrence)
+        for occurrence in kube_events_caused_by(event, pod):
+            recorder.add_occurrence(occurrence)
         pod.apply_event(event)
     return recorder.events
 
@@ -61,8 +61,8 @@ def recent_events(cluster: Cluster, *, now: int, until: int | None = None) -> li
     world = WholeClusterView(state, lambda position: attempt_in(cluster.event(position)))
     recorder = EventAggregator()
     for event in _decode_events(cluster.log.read(begin, head)):
-        for occurrence in occurrences_of_event(event, world):
-            recorder.record(occurrence)
+        for occurrence in kube_events_caused_by(event, world):
+            recorder.add_occurrence(occurrence)
         fold(state, (event,))
     return [event for event in recorder.events if event.last_at > now - EVENT_TTL_US]
 

@@ -10,7 +10,11 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec.structs import asdict
 
-from ganger.domain.describing.contention import Occupants, capacity_users, overtakers
+from ganger.domain.describing.contention import (
+    Occupants,
+    users_of_contested_resource,
+    younger_jobs_started_first,
+)
 from ganger.domain.describing.figures import Holder
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339_micro
@@ -158,8 +162,8 @@ def _node_uses_during_wait(
     anything = waited.wait.contention._replace(since=-1)  # also what was created before
     first = cluster.state_at(max(cluster.log.position_at(began), since.position))
     gone, _ = deleted_overtakers(cluster, wait._replace(since=began), anything)
-    occupants = {each.subject: each for each in (*capacity_users(first, anything), *gone)}
-    occupants |= {each.subject: each for each in (*overtakers(last, anything), *wait.holders)}
+    occupants = {each.subject: each for each in (*users_of_contested_resource(first, anything), *gone)}
+    occupants |= {each.subject: each for each in (*younger_jobs_started_first(last, anything), *wait.holders)}
     manifests = {
         stored.position: EVENT_READER.decode_event(stored.type, stored.line)
         for stored in cluster.log.read_positions([each.manifest for each in occupants.values()])

@@ -17,7 +17,7 @@ from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import ObjectGone, ObjectObserved, Payload, PodDeleted
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.owners import Maker
+from ganger.domain.workloads.jobs.owners import OwnerMetadata
 from ganger.domain.workloads.jobs.reader import JobFacts
 from ganger.domain.workloads.jobs.registry import READER_OF, readers_in
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
@@ -144,7 +144,10 @@ class AdmissionDescriber:
 
 def job_of_workload(workload: ReadObject) -> Ref:
     """Return the owner of a Kueue Workload; the Workload itself if it has none."""
-    itself, owners = Ref.parse(f"Workload/{workload.key}"), Maker.of(workload.manifest["metadata"]).owners
+    itself, owners = (
+        Ref.parse(f"Workload/{workload.key}"),
+        OwnerMetadata.from_metadata(workload.manifest["metadata"]).owners,
+    )
     return Ref(owners[0].kind, itself.namespace, owners[0].name) if owners else itself
 
 
@@ -247,7 +250,7 @@ class ReadChangeDescriber:
         if seen.kind not in self._readers:
             return changed
         try:
-            facts = self._readers[seen.kind].facts(manifest)
+            facts = self._readers[seen.kind].parse_job(manifest)
         except ValueError as error:
             return ReadChange(f"cannot be read: {error}")
         identity = f"{seen.kind}/{seen.key}/{seen.uid}"

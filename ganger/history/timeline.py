@@ -13,14 +13,14 @@ import msgspec
 from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
-from ganger.domain.describing.contention import waiting_since
+from ganger.domain.describing.contention import wait_start_time
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, Kind, not_found_error
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339_micro
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.state.totals import Amounts, Totals, totals_of
+from ganger.domain.state.totals import ResourceTotals, Totals, totals_of
 from ganger.history.gaps import gap_notes
 from ganger.history.history import stored_events_of
 from ganger.history.node_users import SCHEDULED, AttemptInTime, NodesHeld, attempts_among, wait_history_of
@@ -213,7 +213,7 @@ def lifetime_bounds(
         with cluster.lock:
             cluster.refresh()
             record = record_of(cluster.state, kind.name, key)
-            waits = isinstance(record, Pod | Group) and waiting_since(cluster.state, record) is not None
+            waits = isinstance(record, Pod | Group) and wait_start_time(cluster.state, record) is not None
         if not waits:
             (last,) = cluster.log.history(subject, limit=1, newest_first=True)
             until = max(oldest, Moment(last.position, last.at))
@@ -275,7 +275,9 @@ def _build_moment(time: int, position: int, totals: Totals, offered: Container[s
 
 def resource_amounts_in(totals: Totals, also: Container[str]) -> dict[str, ResourceInTime]:
     """The resources of `totals`, as answers have them. One which is not offered must be in `also`."""
-    lacking = {name: Amounts(waiting=amount) for name, amount in totals.not_offered.items() if name in also}
+    lacking = {
+        name: ResourceTotals(waiting=amount) for name, amount in totals.not_offered.items() if name in also
+    }
     return {
         name: ResourceInTime(allocatable=each.allocatable, in_use=each.in_use, waiting=each.waiting)
         for name, each in (totals.resources | lacking).items()

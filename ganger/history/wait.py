@@ -11,10 +11,10 @@ from typing import Final, NamedTuple
 from ganger.domain.describing.contention import (
     Contention,
     Occupants,
-    capacity_users,
-    contention_of,
-    overtakers,
-    waiting_since,
+    find_contested_resource,
+    users_of_contested_resource,
+    wait_start_time,
+    younger_jobs_started_first,
 )
 from ganger.domain.describing.figures import Holder, Overtaker
 from ganger.domain.kube.readable_amounts import format_amount
@@ -72,22 +72,22 @@ class WaitInState(NamedTuple):
 
 def wait_in_state(state: State, record: Pod | Group) -> WaitInState | None:
     """The wait of a Pod or a group in `state`; None if it does not wait. Reads no log."""
-    since = waiting_since(state, record)
+    since = wait_start_time(state, record)
     if since is None:
         return None
     entity = (
         state.entity_of(record) if isinstance(record, Pod) else state.entity_of_group(record.kind, record.key)
     )
-    contention = None if entity is None else contention_of(state, entity)
+    contention = None if entity is None else find_contested_resource(state, entity)
     if entity is None or contention is None:
         return WaitInState(since, state.position)
     return WaitInState(
         since,
         state.position,
-        next(state.pending_of(entity)).manifest,
+        next(state.pending_pods_of(entity)).manifest,
         contention,
-        capacity_users(state, contention),
-        overtakers(state, contention),
+        users_of_contested_resource(state, contention),
+        younger_jobs_started_first(state, contention),
         _bound_subjects(state),
     )
 
@@ -97,7 +97,7 @@ def _bound_subjects(state: State) -> frozenset[str]:
     pods = {pod.key for pod in state.pods.values() if pod.node is not None and pod.group is None}
     groups = {pod.group for pod in state.pods.values() if pod.node is not None and pod.group is not None}
     return frozenset(
-        (*pods, *(f"{POD_GROUP}/{each}" for each in groups), *map(state.forest.entity_name, groups))
+        (*pods, *(f"{POD_GROUP}/{each}" for each in groups), *map(state.forest.root_entity_name, groups))
     )
 
 
@@ -245,7 +245,7 @@ def deleted_overtakers(
     cluster: Cluster, wait: WaitInState, contention: Contention
 ) -> tuple[list[Occupants], bool]:
     """Return those that started during the wait and were deleted since, and whether there may be more."""
-    read = _bindings_by_others if cluster.state.others_decide else _bindings_by_ganger
+    read = _bindings_by_others if cluster.state.is_observe_only else _bindings_by_ganger
     starts, cut_off = read(cluster.log, wait, cluster.log.position_at(wait.since))
     by_subject: dict[str, list[_Binding]] = {}
     for start in starts:

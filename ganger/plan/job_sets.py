@@ -13,12 +13,12 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.gpus.cards import gpu_amounts, node_cards
+from ganger.domain.gpus.cards import filter_gpu_resources, node_cards
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.times import SECOND
 from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.quota.objects import KueueWorkload, QuotaObjects
-from ganger.domain.quota.stops import cluster_queue_of
+from ganger.domain.quota.stop_reasons import cluster_queue_of
 from ganger.domain.state.stored_manifests import read_node
 from ganger.plan.load import Load, LoadJob
 from ganger.plan.node_pool import any_pod_selects_node_name
@@ -82,7 +82,7 @@ def _jobs_can_use_nodes(load: Load, nodes: Sequence[NodeFacts]) -> Iterator[bool
     shapes = load.pod_shapes()
     different = nodes if any_pod_selects_node_name(load) else nodes[:1]
     fits = {number: any(fits_if_empty(node, shape) for node in different) for number, shape in shapes.items()}
-    with_gpus = {number for number, shape in shapes.items() if gpu_amounts(shape.requests)}
+    with_gpus = {number for number, shape in shapes.items() if filter_gpu_resources(shape.requests)}
     versions = [objects for _, objects in quota_objects_over_time(load)] if load.queues else []
 
     @cache

@@ -22,7 +22,7 @@ from ganger.domain.quota.objects import KueuePodSet
 from ganger.domain.state.objects import SchedulingSpec
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.domain.state.stored_manifests import read_node, read_template
+from ganger.domain.state.stored_manifests import parse_pod_template_spec, read_node
 from ganger.simulate.traces import NAMESPACE, Trace
 from ganger.worker.clocks import VIRTUAL_START_US
 
@@ -209,7 +209,9 @@ class Load(msgspec.Struct, frozen=True, kw_only=True):
 
     def _pod_specs(self) -> dict[int, SchedulingSpec]:
         numbers = sorted({each.template for job in self.jobs for each in (*job.pods, *job.later)})
-        read = {spec: read_template(spec) for spec in {self.templates[each].spec for each in numbers}}
+        read = {
+            spec: parse_pod_template_spec(spec) for spec in {self.templates[each].spec for each in numbers}
+        }
         return {each: read[self.templates[each].spec] for each in numbers}
 
     def gpus_per_job(self) -> Iterator[Gpus]:

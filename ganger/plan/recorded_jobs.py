@@ -15,7 +15,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.gpus.cards import gpu_amounts
+from ganger.domain.gpus.cards import filter_gpu_resources
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.state import objects
 from ganger.plan.load import LoadGroup, LoadJob, LoadPods, TemplateIndex
@@ -175,7 +175,7 @@ class RecordedJobs:
 def _similarity_keys(life: ObservedPodLife) -> tuple[object, ...]:
     """Return keys for similar Pods, the closest first: same shape, same GPU requests, any Pod."""
     shape = life.pod.spec.shape
-    return shape, gpu_amounts(shape.requests), None
+    return shape, filter_gpu_resources(shape.requests), None
 
 
 def _was_abandoned_before_start(life: ObservedPodLife, complete: int, row: JobRow) -> bool:

@@ -98,7 +98,7 @@ class LoadBuilder:
             ):
                 self._update_pod_life(key, event.at)
             case ev.Added() | ev.Updated() if (kind := ev.kind_of(payload)).endswith("PodGroup"):
-                for leaf in state.leaves_of(kind, payload.key):
+                for leaf in state.leaf_group_keys(kind, payload.key):
                     members = state.members_of(leaf)
                     for key in (*members.bound, *members.pending, *members.foreign):
                         self._update_pod_life(key, event.at)
@@ -273,7 +273,7 @@ class LoadBuilder:
 
 def config_of_store(state: State) -> ev.SchedulerConfigured:
     """Return the cluster's configuration for the default scheduler; the defaults if others schedule it."""
-    if state.others_decide:
+    if state.is_observe_only:
         return ev.SchedulerConfigured()
     profile = state.config.profile_of((state.schedules or state.config.scheduler_names)[0])
     profiles = () if profile == DEFAULT_PROFILE else (profile,)

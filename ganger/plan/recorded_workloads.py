@@ -21,12 +21,12 @@ from ganger.domain.observing.gangs.memberships import suffixed_gang_key
 from ganger.domain.quota.objects import KueueWorkload
 from ganger.domain.state import objects
 from ganger.domain.state.read_objects import ReadObject
-from ganger.domain.state.stored_manifests import read_template
+from ganger.domain.state.stored_manifests import parse_pod_template_spec
 from ganger.domain.workloads.creation.template_defaults import template_as_created
-from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.registry import READERS, kind_names
-from ganger.domain.workloads.queues.kueue.reading import KueueReading
-from ganger.domain.workloads.queues.kueue.workloads import admission_gates
+from ganger.domain.workloads.queues.kueue.reading import ParsedKueueObjects
+from ganger.domain.workloads.queues.kueue.workloads import admission_gate_annotation
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.plan.load import KueueDelays, LoadJob, LoadWorkload, TemplateIndex
 from ganger.plan.recorded_jobs import OMITTED_POD_FIELDS, SEEN_LATE, ObservedPodLife, RecordedJobs
@@ -61,7 +61,7 @@ class RecordedWorkload:
     lives: list[ObservedPodLife] = field(default_factory=list)
     is_whole_job: bool = True
 
-    def update_from_manifest(self, whole: Section, seen: SeenTime) -> None:
+    def update_from_manifest(self, whole: ManifestSection, seen: SeenTime) -> None:
         """Raises ValueError as a Section does."""
         names = ("QuotaReserved", "Evicted", "Finished")
         said = (whole.at("status").first_true_condition("", name) for name in names)
@@ -72,7 +72,7 @@ class RecordedWorkload:
         self.admitted, self.finished = self.admitted or reserved, self.finished or finished
         if self.is_running or not reserved:
             _close_last_period(self.evictions, seen.at)
-        if whole.at("spec").fields.get("active", True) and not admission_gates(whole):
+        if whole.at("spec").fields.get("active", True) and not admission_gate_annotation(whole):
             _close_last_period(self.pauses, seen.at)
         elif not self.is_paused:
             self.pauses.append([seen.at, LATEST])
@@ -110,7 +110,7 @@ class RecordedWorkloads:
             self._update_workload(self._state.read_objects[_KIND][payload.key])
 
     def _update_workload(self, found: ReadObject) -> None:
-        whole, seen = Section(found.manifest), SeenTime(self._state.at)
+        whole, seen = ManifestSection(found.manifest), SeenTime(self._state.at)
         name = f"{found.key}/{found.arrival}"
         with suppress(ValueError):  # `workloads_by_job` reports a Workload that cannot be read
             if name not in self._all:
@@ -134,7 +134,7 @@ class RecordedWorkloads:
     ) -> dict[str | None, list[RecordedWorkload]]:
         """Return the Workloads of each row, with their Pods. Call it last: it changes the State."""
         self._state.read_objects[_KIND] = {name: each.found for name, each in self._all.items()}
-        self._reading = KueueReading(self._state)
+        self._reading = ParsedKueueObjects(self._state)
         found: dict[str | None, list[RecordedWorkload]] = {}
         for name, queued in sorted(self._all.items(), key=lambda each: each[1].created):
             self._update_job_and_group(queued)
@@ -229,7 +229,7 @@ class RecordedWorkloads:
                 workload.priority,
                 sets,
                 together,
-                self._state.others_decide,
+                self._state.is_observe_only,
                 reclaims=owners <= _RECLAIMING_OWNERS,
                 create_us=delays.get("create_us"),
                 release_us=delays.get("release_us"),
@@ -254,7 +254,7 @@ class RecordedWorkloads:
             )
             at = queued.created
             pod = objects.Pod(
-                "", "", read_template(canonical_json(spec)), None, None, "Pending", 0, 0, 0, at, at
+                "", "", parse_pod_template_spec(canonical_json(spec)), None, None, "Pending", 0, 0, 0, at, at
             )
             yield from (
                 ObservedPodLife(pod, template, None, False, at, groups=queued.groups)

@@ -4,7 +4,7 @@ Under the policy `kube-scheduler`, each Pod that ends wakes most of the queue, a
 attempts are refused. They cannot simply be left out: a refusal sends its entity to the end of the queue and
 doubles its backoff, which decides who gets the next free node. But a run reads none of their reasons.
 
-So an entity is only moved in the queue (`repeat_refusal`) if both of these are true:
+So an entity is only moved in the queue (`simulate_repeated_refusal`) if both of these are true:
 
 - It lacks room even if it preempts all that it may (`CapacityBound`). Other filters can only take room away.
 - A refusal would be the only effect of the attempt (`_can_only_be_refused`).
@@ -27,7 +27,7 @@ from ganger.domain.log.events import Event, Payload
 from ganger.domain.scheduling.capacity_bound import CapacityBound
 from ganger.domain.scheduling.cycle import decide, decide_for
 from ganger.domain.scheduling.decision import Decision
-from ganger.domain.scheduling.victims import unit_priority
+from ganger.domain.scheduling.victims import priority_as_victim
 from ganger.domain.state.asks import demand_of
 from ganger.domain.state.backoff import backoff_us
 from ganger.domain.state.objects import POD_GROUP, Pod
@@ -35,8 +35,8 @@ from ganger.domain.state.pre_bind import next_bind_deadline
 from ganger.domain.state.queue import Entity, Lane, LastOutcome, RefusedRequest
 from ganger.domain.state.queueing_hints import has_topology_constraint
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.refused import Demand
-from ganger.domain.state.requeueing import repeat_refusal
+from ganger.domain.state.refused_entities import Demand
+from ganger.domain.state.requeueing import simulate_repeated_refusal
 from ganger.domain.state.state import State
 from ganger.store.fair_lock import FairLock
 from ganger.worker.batch import Batch
@@ -153,7 +153,7 @@ class EqualEntities:
         if bucket is not None and not (is_calm() and self._is_bucket_due_in_a_row(bucket, now)):
             self.detach_from_bucket(entity)
             bucket = None
-        repeat_refusal(self._state, entity, pods, asks, now)
+        simulate_repeated_refusal(self._state, entity, pods, asks, now)
         count = 1
         if bucket is not None:
             bucket.times = bucket.counted[entity.name] = bucket.times + 1
@@ -197,7 +197,7 @@ class EqualEntities:
         missed, bucket.counted[entity.name] = bucket.times - bucket.counted[entity.name], bucket.times
         entity.attempts += missed
         entity.unschedulable += missed
-        for pod in state.pending_of(entity):
+        for pod in state.pending_pods_of(entity):
             pod.attempts += missed
         entity.timestamp, entity.due_us, entity.snapshot = first.timestamp, first.due_us, first.snapshot
         entity.wakes_on, entity.woken = first.wakes_on, first.woken
@@ -212,7 +212,9 @@ class EqualEntities:
             is_early = queue.lane_of(entity, now) is not Lane.ACTIVE
             return is_early, entity.due_us if is_early else 0, entity.sort_key()
 
-        return (other := queue.first_due(now)) is None or queue_order_key(last) < queue_order_key(other)
+        return (other := queue.next_entity_to_try(now)) is None or queue_order_key(last) < queue_order_key(
+            other
+        )
 
     def _may_share_bucket(self, earlier: CertainRefusal, later: CertainRefusal) -> bool:
         """Whether `later` is equal to `earlier` and next in order. No event has come between the two."""
@@ -257,7 +259,7 @@ class EqualEntities:
 
 
 def _share_one_peer_key(pods: Sequence[Pod]) -> bool:
-    """The one input of `helpful_change_kind` that `RefusedRequest` leaves out."""
+    """The one input of `change_kind_to_wake_on` that `RefusedRequest` leaves out."""
     return len({pod.spec.peer for pod in pods}) <= 1
 
 
@@ -308,7 +310,11 @@ class SkippingWorker(Worker):
         the order of victims and to a deadline. And a start time has whole seconds, unlike a binding.
         """
         state, now = self.cluster.state, self.cluster.clock.now()
-        if not now % SECOND and pod.spec.deadline_s is None and unit_priority(state, pod) >= highest_priority:
+        if (
+            not now % SECOND
+            and pod.spec.deadline_s is None
+            and priority_as_victim(state, pod) >= highest_priority
+        ):
             pod.phase, pod.started_us = "Running", now
             self._kubelet.plan_transition(state, pod.key)
 
@@ -334,7 +340,7 @@ class SkippingWorker(Worker):
         state, now = self.cluster.state, self.cluster.clock.now()
         if state.policy is not None:
             return self._decide_under_policy(state, now)
-        entity = state.queue.first_due(now)
+        entity = state.queue.next_entity_to_try(now)
         if entity is None:
             return False
         several_due = state.queue.has_several_due or self.equal.represents_bucket(entity)
@@ -352,7 +358,7 @@ class SkippingWorker(Worker):
                 if decision.victims:
                     break
                 may_fit = _cached_may_fit(state)
-            entity = state.queue.first_due(now) if decisions > 0 and events > 0 else None
+            entity = state.queue.next_entity_to_try(now) if decisions > 0 and events > 0 else None
         return True
 
     def _has_only_decisions_due(self) -> bool:
@@ -382,7 +388,7 @@ def _certain_refusal(
     """The refusal that an attempt of `entity` would repeat; None if that takes an attempt."""
     if entity.verdict is not LastOutcome.REJECTED or entity.changed > entity.snapshot:
         return None
-    pods, asks = list(state.pending_of(entity)), state.queue.last_request(entity)
+    pods, asks = list(state.pending_pods_of(entity)), state.queue.last_refused_request(entity)
     if asks.demand is None and _can_only_be_refused(state, entity, pods):
         asks = asks._replace(demand=demand_of(state, entity))
     if asks.demand is None or state.has_claims(pods) or may_fit(asks.demand):

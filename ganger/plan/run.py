@@ -11,7 +11,7 @@ from ganger.domain.job_life import JobLifecycle
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.domain.state.stored_manifests import read_template
+from ganger.domain.state.stored_manifests import parse_pod_template_spec
 from ganger.plan.changing_nodes import ChangingNodes
 from ganger.plan.load import Load, LoadJob, LoadNode, LoadPods
 from ganger.plan.queues.jobs import ungroup_kueue_gangs
@@ -327,7 +327,7 @@ class RunController(JobController[_ActiveJob]):
         nodes = self._state.nodes
         if node not in self._chosen or node not in nodes:
             return node in nodes
-        free, spec = nodes.free(node), read_template(self._admissions.templates[pods.template].spec)
+        free, spec = nodes.free(node), parse_pod_template_spec(self._admissions.templates[pods.template].spec)
         return all(int(amount) <= free.get(name, 0) for name, amount in spec.shape.requests)
 
     def _recreate_pods(self, keys: list[str]) -> None:

@@ -17,9 +17,9 @@ from ganger.domain.kube.times import LATEST, rfc3339
 from ganger.domain.observing.observer import Observation
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_kind import JobKind
-from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.readers.batch import parallel_pod_count
-from ganger.domain.workloads.trimming.trimmed_objects import decode_whole
+from ganger.domain.workloads.trimming.trimmed_objects import decode_without_nulls
 from ganger.plan.load import CannotPlan, Load
 from ganger.plan.recorded_load import LoadBuilder
 from ganger.sources.reading.files import ObservationSource, ReadTally, TimedObservation, open_file_source
@@ -90,7 +90,7 @@ class _PodEnds:
             found.get((each.seen.api_group, each.seen.kind), []).append(each)
             if each.seen.kind != "Pod":
                 yield each
-        pods = [(each, Section(decode_whole(each.seen.object))) for each in found["", "Pod"]]
+        pods = [(each, ManifestSection(decode_without_nulls(each.seen.object))) for each in found["", "Pod"]]
         place = ""
         try:
             owners = {
@@ -101,7 +101,7 @@ class _PodEnds:
                 pods += (
                     (each, pod)
                     for pod in self._synthesize_job_pods(
-                        Section(decode_whole(each.seen.object)), each, owners
+                        ManifestSection(decode_without_nulls(each.seen.object)), each, owners
                     )
                 )
             for each, pod in pods:
@@ -115,8 +115,8 @@ class _PodEnds:
             raise CannotPlan(f"{place}: {error}") from error
 
     def _synthesize_job_pods(
-        self, job: Section, moment: TimedObservation, owners: set[str]
-    ) -> Iterator[Section]:
+        self, job: ManifestSection, moment: TimedObservation, owners: set[str]
+    ) -> Iterator[ManifestSection]:
         """Record the end of a Job. Yield Pods from its template, if it has started and has none."""
         metadata, spec, status = job.at("metadata"), job.at("spec"), job.at("status")
         over, start = status.first_true_condition("", "Complete", "Failed"), status.time("startTime")
@@ -138,7 +138,7 @@ class _PodEnds:
             own_spec = {**with_pod_defaults(template.at("spec").fields, (), None), "nodeName": "unknown"}
             times = {"creationTimestamp": rfc3339(start), "ownerReferences": [owner]}
             phase = {"phase": "Succeeded" if end else "Running", "startTime": rfc3339(start)}
-            yield Section(
+            yield ManifestSection(
                 {
                     "metadata": {**template.at("metadata").fields, **own, **times},
                     "spec": own_spec,
@@ -146,7 +146,7 @@ class _PodEnds:
                 }
             )
 
-    def _as_running_manifest(self, key: str, pod: Section) -> dict[str, Any] | None:
+    def _as_running_manifest(self, key: str, pod: ManifestSection) -> dict[str, Any] | None:
         """Record a Pod's end (its last container's, else its Job's). None if it ended without a node."""
         metadata, status = pod.at("metadata"), pod.at("status")
         if (phase := status.text("phase")) not in ("Succeeded", "Failed"):

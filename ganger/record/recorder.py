@@ -33,8 +33,8 @@ from ganger.domain.workloads.needed_kinds import (
     listed_kind_name,
     optional_resources,
 )
-from ganger.domain.workloads.own_kinds import declaration_events, logged_declarations
 from ganger.domain.workloads.read_scope import SOME_NAMESPACES
+from ganger.domain.workloads.user_job_kinds import job_kind_events, logged_job_kinds
 from ganger.record.advising import RecorderAdvice, affects_decisions
 from ganger.record.arrivals import (
     Arrival,
@@ -117,7 +117,7 @@ class Recorder:
     ) -> None:
         self.progress = progress or RecorderProgress()
         self._hook, self._cluster, self._now = hook, cluster, cluster.clock.now
-        declarations = logged_declarations(cluster.state) if declarations is None else declarations
+        declarations = logged_job_kinds(cluster.state) if declarations is None else declarations
         discover = partial(discover_collections, client, namespaces, left_out, declarations)
         self._collections = discover()
         _require_pod_list_access(client, self._collections)
@@ -218,7 +218,7 @@ class Recorder:
         ):
             log.warning(sentence)
         state, writer = self._cluster.state, self._writer
-        events = declaration_events(state, declarations, drops_others=True)
+        events = job_kind_events(state, declarations, drops_others=True)
         scopes = [Scope.from_name(name) for name in writer.versions()]
         for gone in (each for each in events if isinstance(each, ObjectGone)):
             log.warning("%s are no longer declared, and are logged as deleted", gone.key)

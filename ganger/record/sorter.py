@@ -25,9 +25,9 @@ import msgspec
 from ganger.domain.observing.gangs.memberships import gang_refs_of
 from ganger.domain.observing.observer import PARSE_ERRORS, Observation
 from ganger.domain.state.objects import TERMINAL_PHASES
-from ganger.domain.workloads.gang_systems.labelled import Labelled
+from ganger.domain.workloads.gang_systems.labelled import PodLabelGangAdapter
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
-from ganger.domain.workloads.needed_kinds import BUILT_IN, OWN
+from ganger.domain.workloads.needed_kinds import BUILT_IN, SCHEDULING_KINDS_BY_NAME
 from ganger.domain.workloads.trimming.observed_manifests import decode_as
 from ganger.domain.workloads.trimming.trimmed_objects import TrimmedObject, TrimmedPod
 from ganger.record.advising import affects_decisions
@@ -45,7 +45,7 @@ from ganger.sources.http_client.bursts import PAUSE_S
 
 _JOB: Final = BatchJobReader.declared.kind
 JOBS: Final = Scope(_JOB.resource, _JOB.name)
-_BUILT_IN: Final = frozenset((*OWN, *((kind.group, kind.name) for kind in BUILT_IN)))
+_BUILT_IN: Final = frozenset((*SCHEDULING_KINDS_BY_NAME, *((kind.group, kind.name) for kind in BUILT_IN)))
 
 
 # On which other kinds the meaning of a change depends, so that a scheduler need not wait for all of them.
@@ -102,7 +102,7 @@ def _new_pod_depends_on(pod: TrimmedPod) -> DependsOn:
     if pod.spec.node_name or _references_other_objects(pod):
         return DependsOn.ALL
     owners = [(each.api_version, each.kind) for each in pod.metadata.owner_references or ()]
-    others = [each for each in gang_refs_of(pod) if each.system != Labelled.system]
+    others = [each for each in gang_refs_of(pod) if each.system != PodLabelGangAdapter.system]
     if not owners and not others:
         return DependsOn.NOTHING
     is_of_job = owners == [(f"{_JOB.group}/{_JOB.version}", _JOB.name)]

@@ -187,7 +187,10 @@ class RecordWriter:
                 readers=lambda: readers_in(self._cluster.state),
             )
             self._memory = _RecorderState(
-                journal, observer, journal.open("versions", str, str), journal.open("revisions", str, int)
+                journal,
+                observer,
+                journal.open_dict("versions", str, str),
+                journal.open_dict("revisions", str, int),
             )
         return self._memory
 
@@ -202,7 +205,7 @@ class RecordWriter:
     ) -> list[Event]:
         for name, version in versions.items():
             memory.versions[name], memory.revisions[name] = version, OBSERVER_REVISION
-        body, complete = memory.journal.next_page()
+        body, complete = memory.journal.take_page_of_changes()
         events = self._cluster.append_observed(
             payloads, partial(self._pages.add, body=body, complete=complete, at=now), listing=listing
         )

@@ -359,7 +359,9 @@ class _Replay:
 
 
 def _has_only_unknown_claims(state: State) -> bool:
-    return state.claims.any_pending and not any(kind.name in state.other_objects for kind in CLAIM_KINDS)
+    return state.claims.any_pending_pod_has_claims and not any(
+        kind.name in state.other_objects for kind in CLAIM_KINDS
+    )
 
 
 def snapshots_of(log: EventLog) -> Snapshots:

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from ganger.domain.gpus.cards import CARD, Gpus, to_card_count
 from ganger.domain.kube.times import LATEST, parse_rfc3339
-from ganger.domain.kube.wording import guessed_shares_note
+from ganger.domain.kube.wording import guessed_gpu_shares_note
 from ganger.history.timeline import GpusInTime, Timeline, TimelineMoment
 from ganger.report.projection import build_projection
 from ganger.report.rows import GpuPeriod, JobRow, Projection, capacity_periods, steps_with_periods
@@ -81,7 +81,7 @@ def moments_with_gpus(
 
 def describe_guessed_shares(projection: Projection, begin: int, end: int) -> str:
     """A sentence about the shares of cards between two times that are guesses; empty without any."""
-    return guessed_shares_note(_unknown_shares(projection, begin, end))
+    return guessed_gpu_shares_note(_unknown_shares(projection, begin, end))
 
 
 def _unknown_shares(projection: Projection, begin: int, end: int) -> Iterator[str]:

@@ -17,10 +17,10 @@ from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import root_group_of
-from ganger.domain.workloads.jobs.owners import Maker
+from ganger.domain.workloads.jobs.owners import OwnerMetadata
 from ganger.domain.workloads.jobs.ownership import OwnerChains
 from ganger.domain.workloads.jobs.registry import REPEATING_KINDS
-from ganger.domain.workloads.other_kinds import is_job_kind
+from ganger.domain.workloads.undeclared_kinds import is_job_kind
 from ganger.report.job_parts import TrackedPart
 from ganger.report.pod_life import ON_NODE, PodLife
 from ganger.report.tracked_job import TrackedJob
@@ -59,7 +59,7 @@ class JobIndex:
         if at > job.changed:
             job.changed = at
 
-    def find_or_create_job(self, subject: str, maker: Maker) -> TrackedJob:
+    def find_or_create_job(self, subject: str, maker: OwnerMetadata) -> TrackedJob:
         """Return the job of a member. For the object of a job, `maker` is that object itself."""
         if not (maker.owners or maker.labels):
             return self._job_without_owner(subject)
@@ -71,7 +71,7 @@ class JobIndex:
             if job is not None and job.parts[owner].maker.owners[0].uid == uid:
                 return job
 
-        def maker_of(pod: str) -> Maker | None:
+        def maker_of(pod: str) -> OwnerMetadata | None:
             if pod not in self.job_of:
                 unseen.append(pod)
                 return None
@@ -94,7 +94,7 @@ class JobIndex:
 
     def _job_without_owner(self, subject: str) -> TrackedJob:
         state, (kind, _, key) = self._state, subject.partition("/")
-        record = state.pods[key] if kind == POD.name else state.groups_of(kind)[key]
+        record = state.pods[key] if kind == POD.name else state.groups_of_kind(kind)[key]
         if isinstance(record, Pod) and (job := self.job_of.get(f"{POD_GROUP}/{record.group}")) is not None:
             return job
         root = root_group_of(state, record) or record

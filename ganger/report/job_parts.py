@@ -18,9 +18,9 @@ from ganger.domain.kube.resources import parse_amounts
 from ganger.domain.state.objects import SchedulingSpec
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
-from ganger.domain.state.stored_manifests import parse_time_or, read_template
+from ganger.domain.state.stored_manifests import parse_pod_template_spec, parse_time_or
 from ganger.domain.workloads.creation.template_defaults import with_admission_defaults
-from ganger.domain.workloads.jobs.owners import Maker
+from ganger.domain.workloads.jobs.owners import OwnerMetadata
 from ganger.domain.workloads.jobs.reader import JobReader, OperatorProgress
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.domain.workloads.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
@@ -73,7 +73,7 @@ class TrackedPart(msgspec.Struct, array_like=True, gc=False):
     if it `is_composed`: then its controller makes the templates, and the parts below it have them.
     """
 
-    maker: Maker
+    maker: OwnerMetadata
     created: int
     is_group: bool
     is_top: bool = False
@@ -114,7 +114,7 @@ class TrackedPart(msgspec.Struct, array_like=True, gc=False):
         self, gpus: TemplateGpus, reader: JobReader, manifest: Mapping[str, Any], seen: SeenTime
     ) -> bool:
         """Read the object of a job; return whether it was just scaled to zero. Raises PARSE_ERRORS."""
-        facts = reader.facts(manifest)
+        facts = reader.parse_job(manifest)
         end = facts.succeeded or facts.failed
         self.ended = None if end is None else self.ended or seen.best_time(end.since or None)
         status = msgspec.convert(manifest.get("status") or {}, _Status)
@@ -129,7 +129,7 @@ class TrackedPart(msgspec.Struct, array_like=True, gc=False):
         if end is not None:
             if self.pods:
                 return False
-            facts = reader.facts({**manifest, "status": {}})  # what it wanted
+            facts = reader.parse_job({**manifest, "status": {}})  # what it wanted
         roles = reader.roles_for_quota(manifest, facts) if self.holds else facts.roles
         self._set_gpu_requests((role.number, gpus.gpus_per_pod(manifest, role.template)) for role in roles)
         self.lacks_claim = any(gpus.lacks_claim(manifest, role.template) for role in roles)
@@ -144,7 +144,7 @@ class TrackedPart(msgspec.Struct, array_like=True, gc=False):
         """A Workload of Kueue has the templates of its Pods, and a PodGroup of Volcano their sum."""
         spec = manifest["spec"]
         with suppress(*PARSE_ERRORS):  # the Pods then give the GPUs
-            summed = gpus.counts.of_amounts(parse_amounts(spec.get("requests") or {}))
+            summed = gpus.counts.of_summed_requests(parse_amounts(spec.get("requests") or {}))
             sets = ((each["number"], gpus.gpus_per_pod(manifest, each)) for each in spec.get("podSets", ()))
             self._set_gpu_requests([(1, summed), *sets])
 
@@ -253,4 +253,4 @@ def _template_labels(template: Mapping[str, Any] | None) -> dict[str, str]:
 def _parse_template_spec(text: bytes) -> SchedulingSpec:
     """Parse a Pod spec with defaults: a template often has only limits, which become the requests."""
     spec = msgspec.json.decode(msgspec.json.encode(msgspec.json.decode(text, type=TrimmedPodSpec)))
-    return read_template(msgspec.json.encode(with_pod_defaults(spec, (), None)))
+    return parse_pod_template_spec(msgspec.json.encode(with_pod_defaults(spec, (), None)))

@@ -19,7 +19,7 @@ from ganger.domain.gpus.fractions import GpuFraction
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import PodTimes
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.owners import Maker
+from ganger.domain.workloads.jobs.owners import OwnerMetadata
 from ganger.domain.workloads.reporters.kubelet import container_reports
 from ganger.report.rows import GpuPeriod
 
@@ -53,7 +53,7 @@ class PodLife(msgspec.Struct, array_like=True, gc=False):
     `is_failing` while a main container is down after a failure, and `cannot_start` if none has ever begun.
     """
 
-    maker: Maker
+    maker: OwnerMetadata
     created: int
     group: str | None = None
     fraction: GpuFraction | None = None

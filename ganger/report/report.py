@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from ganger.domain.errors import BadRequest
 from ganger.domain.gpus.cards import CARD, ceil_to_cards, to_card_count
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339
-from ganger.domain.kube.wording import by_count, count_noun, guessed_shares_note
+from ganger.domain.kube.wording import by_count, count_noun, guessed_gpu_shares_note
 from ganger.report.idle_gpus import idle_gpu_time
 from ganger.report.rows import GpuPeriod, JobRow, NodeHealth, Projection, steps_with_periods
 from ganger.report.totals import (
@@ -221,7 +221,7 @@ def _gpu_hours_notes(jobs: Iterable[JobRow], unknown: Collection[str]) -> Iterat
         jobs_without = count_noun(count, "job")
         yield f"The GPU-hours of {jobs_without} are missing: the Pods were deleted before they were read."
     if unknown:
-        yield guessed_shares_note(unknown)
+        yield guessed_gpu_shares_note(unknown)
 
 
 def _to_gpu_hours(gpu_time: int) -> float:

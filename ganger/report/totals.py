@@ -39,11 +39,11 @@ def grouping_label_key(by: GroupBy) -> str | None:
 
 def grouping_error_message(by: object) -> str | None:
     """The rule that `by` breaks, if any."""
-    from ganger.domain.admission.names import qualified_errors  # `why` needs none of it
+    from ganger.domain.admission.names import qualified_name_errors  # `why` needs none of it
 
     if not isinstance(by, str) or (key := grouping_label_key(by)) is None:
         return None if by in GROUPINGS else f"must be one of {ALL_GROUPINGS}"
-    return next((f"must have the key of a label: {fault}" for fault in qualified_errors(key)), None)
+    return next((f"must have the key of a label: {fault}" for fault in qualified_name_errors(key)), None)
 
 
 def check_grouping(by: GroupBy) -> None:

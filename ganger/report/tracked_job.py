@@ -403,7 +403,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         """Build the row of the settled job. This adds the open periods to the job's own accounts."""
         self.infer_start_from_status()
         accounts = self.accounts
-        life = (self.life if self.was_queued else replace(self.life, admitted=0)).with_ordered_times()
+        life = (self.life if self.was_queued else replace(self.life, admitted=0)).with_ascending_timestamps()
         for pod in self.pods.values():
             accounts.add_pod(pod)
             if pod.stage == ON_NODE:

@@ -7,14 +7,14 @@ from typing import Final
 import msgspec
 from msgspec import UNSET
 
-from ganger.domain.gpus.fractions import GpuFraction, may_have_fraction, parse_gpu_fraction
+from ganger.domain.gpus.fractions import GpuFraction, parse_gpu_fraction, scheduler_allows_fractions
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import DISRUPTION_TARGET, POD_GROUP, Pod
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import root_group_of
-from ganger.domain.workloads.jobs.owners import Maker
+from ganger.domain.workloads.jobs.owners import OwnerMetadata
 from ganger.domain.workloads.jobs.registry import READERS
 from ganger.history.observed_preemptions import PREEMPTION_REASONS
 from ganger.report.job_index import JobIndex
@@ -49,11 +49,13 @@ class TrackedPods:
 
     def on_pod_added(self, added: ev.PodAdded) -> None:
         pod, metadata = self._state.pods[added.key], _decode(added.object).metadata
-        fraction = _parse_gpu_fraction(bytes(metadata.annotations)) if may_have_fraction(pod.spec) else None
+        fraction = (
+            _parse_gpu_fraction(bytes(metadata.annotations)) if scheduler_allows_fractions(pod.spec) else None
+        )
         self.add_pod(pod, _parse_maker(bytes(metadata.owners), pod.labels), fraction, added.times)
 
     def add_pod(
-        self, pod: Pod, maker: Maker, fraction: GpuFraction | None, times: ev.PodTimes | None = None
+        self, pod: Pod, maker: OwnerMetadata, fraction: GpuFraction | None, times: ev.PodTimes | None = None
     ) -> PodLife:
         life = PodLife(maker, self.seen.best_time(pod.created_us), pod.group, fraction)
         life.gpus = self._nodes.counts.of_pod(pod, fraction)
@@ -178,9 +180,11 @@ def _is_old_service(subject: str, created: int, seen: SeenTime) -> bool:
 
 
 @lru_cache(maxsize=1024)
-def _parse_maker(owners: bytes, labels: tuple[tuple[str, str], ...]) -> Maker:
+def _parse_maker(owners: bytes, labels: tuple[tuple[str, str], ...]) -> OwnerMetadata:
     """Parse a Pod's owners and labels. Cached, since the Pods of one template share them."""
-    return Maker.of({"ownerReferences": msgspec.json.decode(owners), "labels": dict(labels)})
+    return OwnerMetadata.from_metadata(
+        {"ownerReferences": msgspec.json.decode(owners), "labels": dict(labels)}
+    )
 
 
 @lru_cache(maxsize=1024)

@@ -12,7 +12,7 @@ from typing import Any, Final
 import msgspec
 from msgspec import UNSET
 
-from ganger.domain.gpus.fractions import may_have_fraction, parse_gpu_fraction
+from ganger.domain.gpus.fractions import parse_gpu_fraction, scheduler_allows_fractions
 from ganger.domain.job_life import JobState, min_pods_of_tree
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log import events as ev
@@ -23,14 +23,14 @@ from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import parse_time_or, read_metadata
 from ganger.domain.workloads.jobs.job_view import root_group_of
-from ganger.domain.workloads.jobs.makers import Makers
-from ganger.domain.workloads.jobs.owners import Maker, OwnerRef
+from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
+from ganger.domain.workloads.jobs.owners import OwnerMetadata, OwnerRef
 from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.other_kinds import is_job_kind
 from ganger.domain.workloads.read_kinds.kueue import LOCAL_QUEUE
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.domain.workloads.reporters.kai import KAI_SCHEDULER, is_gated_by_queue
 from ganger.domain.workloads.trimming.verdicts import ADMITTED, SCHEDULED
+from ganger.domain.workloads.undeclared_kinds import is_job_kind
 from ganger.history.observed_preemptions import PREEMPTION_REASONS
 from ganger.report.job_index import JOB_CREATOR_KINDS, JobIndex, OpenJobs
 from ganger.report.job_parts import PARSE_ERRORS, QUEUED_KINDS, TemplateGpus, TrackedPart
@@ -113,7 +113,7 @@ class JobTracker:
         state = self.state
         groups = sorted([*state.composites.values(), *state.groups.values()], key=lambda each: each.arrival)
         pods = sorted(state.pods.values(), key=lambda each: each.arrival)
-        annotated = [pod for pod in pods if may_have_fraction(pod.spec) and not pod.spec.extended]
+        annotated = [pod for pod in pods if scheduler_allows_fractions(pod.spec) and not pod.spec.extended]
         positions = [each.manifest for each in state.node_records.values()]
         positions += [each.manifest for each in groups] + [each.manifest for each in annotated]
         manifests = cluster.manifests_at(positions) if positions else {}
@@ -125,7 +125,7 @@ class JobTracker:
                 self._parts.add_job_object(kind, objects[key])
         for group in groups:
             self._parts.add_group(group, manifests[group.manifest])
-        for pod, maker in Makers(cluster.manifests_at, {}).with_makers(pods):
+        for pod, maker in OwnerLookup(cluster.manifests_at, {}).pair_with_owners(pods):
             assert isinstance(pod, Pod)
             annotations = manifests.get(pod.manifest, {}).get("metadata", {}).get("annotations")
             life = self._pods.add_pod(pod, maker, parse_gpu_fraction(annotations))
@@ -269,7 +269,7 @@ class TrackedParts:
     # Groups
 
     def on_group_event(self, seen: ev.Added | ev.Updated) -> None:
-        group = self._state.groups_of(ev.kind_of(seen))[seen.key]
+        group = self._state.groups_of_kind(ev.kind_of(seen))[seen.key]
         if isinstance(seen, ev.Added):
             is_plain = not group.foreign and _NAMES_JOB.search(seen.object) is None
             self.add_group(group, {"metadata": {}} if is_plain else msgspec.json.decode(seen.object))
@@ -279,7 +279,9 @@ class TrackedParts:
     def add_group(self, group: Group, manifest: Mapping[str, Any]) -> None:
         state, filing, subject = self._state, self._filing, group.subject
         part = TrackedPart(
-            Maker.of(manifest["metadata"]), self._pods.seen.best_time(group.created_us), is_group=True
+            OwnerMetadata.from_metadata(manifest["metadata"]),
+            self._pods.seen.best_time(group.created_us),
+            is_group=True,
         )
         job = filing.find_or_create_job(subject, part.maker)
         part.is_top = job.subject == subject
@@ -380,7 +382,9 @@ class TrackedParts:
             return
         subject, own = f"{kind}/{stored.key}", f"{word}/{stored.key}"
         part = TrackedPart(
-            Maker((OwnerRef(kind, stored.key.partition("/")[2], stored.uid),), ()), seen.at, is_group=False
+            OwnerMetadata((OwnerRef(kind, stored.key.partition("/")[2], stored.uid),), ()),
+            seen.at,
+            is_group=False,
         )
         with suppress(ValueError):  # a file can have any text there, which is then ignored
             part.created = seen.best_time(
@@ -393,7 +397,7 @@ class TrackedParts:
         job = self._filing.find_or_create_job(subject, part.maker)
         part.is_top = job.subject in (own, subject) and job.uid == stored.uid
         if part.is_top and job.counts.placed:
-            job.life.revert_to_before(JobState.STARTING)  # only now is it known how many Pods it needs
+            job.life.forget_reaching_state(JobState.STARTING)  # only now is it known how many Pods it needs
         self._filing.add_member(subject, part, job)
         self._copy_labels_and_needs(job, part, manifest, is_update=False)
         self._filing.adopt_early_members(own, stored.uid, job)

@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 from msgspec.structs import replace
 
 from ganger.domain.kube.kinds import kind_named
-from ganger.domain.scheduling.gpu.rack import topology_levels
+from ganger.domain.scheduling.gpu.rack import topology_labels_down_to
 from ganger.domain.state.conditions import UNSCHEDULABLE
 from ganger.domain.state.objects import (
     DISRUPTION_TARGET,
@@ -92,7 +92,7 @@ def ignored_topology_message(state: State, pod: Pod) -> str:
     if (
         state.policy is None
         or rack is None
-        or not _no_node_has_label(state, key := topology_levels(state, rack)[-1])
+        or not _no_node_has_label(state, key := topology_labels_down_to(state, rack)[-1])
     ):
         return ""
     return f"No node has the label {key}, so the preferred topology has no effect."
@@ -107,7 +107,7 @@ def _gated_message(state: State, entity: Entity) -> str:
     group = None if entity.is_pod else state.group_of(entity.name)
     if group is None or entity.gate.lane is Lane.INCOMPLETE:
         return entity.gate.text
-    if state.waiting_pods(entity.name).gated:
+    if state.pending_record_of(entity.name).gated:
         return f"another Pod of its gang is {entity.gate.text}"
     if group.kind == POD_GROUP and not state.forest.has_quorum(group):
         return f"{entity.gate.text}: {state.members_of(group.key).created_count} of {group.min_count} exist"

@@ -19,7 +19,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.gpu.reservations import (
     active_reservations,
     is_blocked_by_reservation,
-    next_timed_change,
+    next_timer_expiry,
 )
 from ganger.domain.state.gpu.job_records import job_subject_of_entity
 from ganger.domain.state.queue import Entity, Queue
@@ -39,7 +39,7 @@ class NodesLeftOut(NamedTuple):
 
 def find_nodes_left_out(state: State, entity: Entity, now: int) -> NodesLeftOut:
     may_avoid = entity.gate is None and state.gpu.setbacks.has_refusing_nodes
-    avoids = may_avoid and bool(avoided_nodes(state, entity, state.pending_of(entity), now))
+    avoids = may_avoid and bool(avoided_nodes(state, entity, state.pending_pods_of(entity), now))
     return NodesLeftOut(is_blocked_by_reservation(state, entity, now), avoids)
 
 
@@ -104,7 +104,7 @@ class OutdatedStatuses:
         """Note what is reserved or avoided. Returns the entities that gain or lose a reservation."""
         setbacks = state.gpu.setbacks
         reserved = [(each.entities, each.priority, each.nodes) for each in active_reservations(state, now)]
-        refusing = setbacks.has_refusing_nodes and (state.position, next_timed_change(state, now))
+        refusing = setbacks.has_refusing_nodes and (state.position, next_timer_expiry(state, now))
         surroundings = (reserved or refusing) and (reserved, refusing, state.nodes.current_columns())
         if surroundings == self._surroundings:
             return []
@@ -138,7 +138,7 @@ class OutdatedStatuses:
             find_nodes_left_out(state, entity, now),
             entity.priority,
             entity.namespace,
-            frozenset(pod.spec.shape for pod in state.pending_of(entity)),
+            frozenset(pod.spec.shape for pod in state.pending_pods_of(entity)),
             entity.gate is not None,
             name if is_apart else None,
         )

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from ganger.domain.workloads.needed_kinds import OWN
+from ganger.domain.workloads.needed_kinds import SCHEDULING_KINDS_BY_NAME
 from ganger.record.obstacles import Obstacle, ObstacleReason
 from ganger.record.reflectors import discover_collections
 from ganger.schedule.api_requests import ServerAnswer, WriteRequest, pod_path
@@ -54,7 +54,9 @@ class _OwnReview(msgspec.Struct):
 def check_rbac_permissions(client: ApiClient) -> None:
     """Raise RequestRefused with all rights that are missing. An unread kind would count as empty."""
     kinds = [
-        each.kind for each in discover_collections(client, ()) if (each.kind.group, each.kind.name) in OWN
+        each.kind
+        for each in discover_collections(client, ())
+        if (each.kind.group, each.kind.name) in SCHEDULING_KINDS_BY_NAME
     ]
     reads = [NeededRight(verb, kind.plural, kind.group) for kind in kinds for verb in ("list", "watch")]
     try:

@@ -15,7 +15,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.observing.observer import PARSE_ERRORS, Observation
 from ganger.domain.state.objects import DISRUPTION_TARGET
 from ganger.domain.state.state import State
-from ganger.domain.workloads.needed_kinds import OWN
+from ganger.domain.workloads.needed_kinds import SCHEDULING_KINDS_BY_NAME
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.domain.workloads.reporters.kubelet import is_pod_rejected
 from ganger.domain.workloads.trimming.observed_manifests import decode_as
@@ -117,7 +117,7 @@ class BatchReconciler:
             return False
         if kind == POD.name:
             return self._is_our_pod(key)
-        return any(map(self._is_our_group, state.leaves_of(kind, key)))
+        return any(map(self._is_our_group, state.leaf_group_keys(kind, key)))
 
     def _is_our_group(self, key: str) -> bool:
         members = self._state.members_of(key)
@@ -148,7 +148,7 @@ class ResourceVersions:
     def on_arrivals(self, arrivals: Sequence[Arrival]) -> None:
         """Update from `arrivals`. Skips Events, and custom kinds that share a built-in kind's name."""
         for arrival in arrivals:
-            if (arrival.scope.api_group, arrival.scope.kind) not in OWN:
+            if (arrival.scope.api_group, arrival.scope.kind) not in SCHEDULING_KINDS_BY_NAME:
                 continue
             versions = self._versions.setdefault(arrival.scope.kind, {})
             if isinstance(arrival, ListBegan):

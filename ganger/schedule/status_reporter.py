@@ -23,7 +23,7 @@ from ganger.domain.describing.kube_events import (
     EventType,
     truncate_note,
 )
-from ganger.domain.describing.setbacks import describe_setback
+from ganger.domain.describing.setbacks import describe_rejection_or_pause
 from ganger.domain.kube.messages import (
     AVOIDED_NODES_MESSAGE,
     HELD_ROOM_MESSAGE,
@@ -35,7 +35,7 @@ from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.gpu.reservation import Reservation, ReservationPurpose
 from ganger.domain.scheduling.gpu.reservations import active_reservations
-from ganger.domain.state.gpu.services import replicas_of
+from ganger.domain.state.gpu.services import bound_and_pending_replicas
 from ganger.domain.state.gpu.vacancies import count_stuck_members
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
@@ -144,7 +144,7 @@ class StatusReporter:
             case ev.GroupAttempted(entity=name):
                 if payload.outcome != "scheduled" and name in state.queue.entities:
                     self._refused[name] = None
-                return state.leaves_of(*name.split("/", 1)) if payload.groups else ()
+                return state.leaf_group_keys(*name.split("/", 1)) if payload.groups else ()
             case ev.PodGroupAdded() | ev.PodGroupUpdated() | ev.PodGroupDeleted():
                 self._groups.cancel_write(f"PodGroup/{payload.key}")
                 return (payload.key,)
@@ -166,7 +166,7 @@ class StatusReporter:
                 return () if payload.group is None else (payload.group,)
             case ev.PreemptionPaused() | ev.HoldPaused():
                 if (entity := state.queue.entities.get(payload.entity)) is not None:
-                    self._queue_setback_events(state.pending_of(entity), "This job", payload, now)
+                    self._queue_setback_events(state.pending_pods_of(entity), "This job", payload, now)
                 return ()
             case _:
                 return ()
@@ -176,7 +176,9 @@ class StatusReporter:
 
     def _queue_setback_events(self, pods: Iterable[Pod], who: str, setback: ev.Setback, now: int) -> None:
         for pod in pods:
-            self._events.add(pod, _SETBACKS[type(setback)], f"{who} {describe_setback(setback)}.", now)
+            self._events.add(
+                pod, _SETBACKS[type(setback)], f"{who} {describe_rejection_or_pause(setback)}.", now
+            )
 
     def _queue_pod_event(self, state: State, pod: Pod, payload: ev.Payload, now: int) -> None:
         match payload:
@@ -235,7 +237,7 @@ class StatusReporter:
         if sentence := self._short_gangs.sentences.get(name):
             log.warning("%s: %s", name, sentence)
             kind, _, key = name.partition("/")
-            for pod in state.bound_below(kind, key):
+            for pod in state.bound_pods_below(kind, key):
                 if _is_our_pod(state, pod):
                     self._events.add(pod, GANG_SHORT, sentence, now)
 
@@ -246,7 +248,7 @@ class StatusReporter:
         reserved = HELD_ROOM_MESSAGE if left_out.reserved else ""
         if left_out.avoided:
             reserved = f"{reserved} {AVOIDED_NODES_MESSAGE}"
-        for pod in state.pending_of(entity):
+        for pod in state.pending_pods_of(entity):
             wanted = desired_pod_status(state, entity, pod, short, reserved)
             if wanted is not None:
                 self._pods.set_desired(pod.key, wanted)
@@ -304,7 +306,7 @@ class StatusReporter:
         return cause
 
     def _queue_failed_scheduling(self, state: State, entity: Entity, cause: str, now: int) -> None:
-        for pod in state.pending_of(entity) if entity.gate is None else ():
+        for pod in state.pending_pods_of(entity) if entity.gate is None else ():
             if pod.condition is not None and pod.deletion is None and pod.arrival <= entity.snapshot:
                 self._events.add(pod, FAILED, note_with_cause(pod.condition.message, cause), now)
 
@@ -378,13 +380,13 @@ def _pods_to_notify(state: State, name: str) -> list[Pod]:
     if (
         name in state.gpu.lost_replicas
     ):  # one Pod is enough: a rollout would repeat the Event for each replica
-        bound, pending = replicas_of(state, name)
+        bound, pending = bound_and_pending_replicas(state, name)
         return [state.pods[key] for key in sorted(pending or bound)[:1]]
     kind, _, key = name.partition("/")
     entity = state.queue.entities.get(name)
     pods = [
-        *(() if entity is None else state.pending_of(entity)),
-        *(() if kind == "Pod" else state.bound_below(kind, key)),
+        *(() if entity is None else state.pending_pods_of(entity)),
+        *(() if kind == "Pod" else state.bound_pods_below(kind, key)),
     ]
     return [pod for pod in pods if pod.deletion is None and pod.spec.scheduler in state.schedules]
 
@@ -413,7 +415,7 @@ class ShortGangs:
         """Plan a check of the gang of the PodGroup `group`, since the group or a member has changed."""
         if not self._suspects:
             self._due_us = now + CHECK_DELAY_US
-        self._suspects[state.forest.entity_name(group)] = None
+        self._suspects[state.forest.root_entity_name(group)] = None
 
     def find_changed_gangs(self, state: State, now: int) -> list[str]:
         """The gangs whose sentence is new or gone."""
@@ -434,7 +436,7 @@ class ShortGangs:
                 self._suspects[name], self._due_us = None, now + CHECK_DELAY_US
                 continue
             root, sentence = state.group_of(name), ""
-            pods = [] if root is None or root.parent else state.bound_below(root.kind, root.key)
+            pods = [] if root is None or root.parent else state.bound_pods_below(root.kind, root.key)
             pods = [pod for pod in pods if pod.key not in state.gpu.setbacks.stuck]
             if any(pod.assumed is not None or pod.deletion is not None for pod in pods):
                 continue

@@ -17,7 +17,7 @@ from functools import lru_cache
 from math import ceil
 from typing import Final
 
-from ganger.domain.gpus.cards import CARD, Gpus, Share, ceil_to_cards, mig_share
+from ganger.domain.gpus.cards import CARD, Gpus, Share, card_share_of_mig_profile, ceil_to_cards
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.wording import by_count, count_noun, first_few
 from ganger.simulate.trace_jobs import (
@@ -117,7 +117,7 @@ class GpuTally:
 def _mig_share_of_type(kind: str) -> Share | None:
     """Return the share of a MIG slice of a known size, else None. The rest of the type is the model."""
     name = kind.lower()
-    share = mig_share(name, model=re.sub(r"\dg\.\d+gb|mig|nvidia|[-_.]", "", name))
+    share = card_share_of_mig_profile(name, model=re.sub(r"\dg\.\d+gb|mig|nvidia|[-_.]", "", name))
     return share if share is not None and share.known else None
 
 

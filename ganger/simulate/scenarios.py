@@ -336,7 +336,7 @@ class _ScenarioRun:
             return []
         texts, state = [_condition_messages(shown)], self.cluster.state
         if object_kind in (POD_GROUP, COMPOSITE_POD_GROUP):
-            leaves = set(state.leaves_of(object_kind.name, key))
+            leaves = set(state.leaf_group_keys(object_kind.name, key))
             texts += [
                 _condition_messages(self.get_manifest("Pod", pod.key))
                 for pod in state.pods.values()

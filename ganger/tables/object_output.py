@@ -5,7 +5,7 @@ from typing import Any
 
 import yaml
 
-from ganger.domain.admission.documents import needs_quotes
+from ganger.domain.admission.documents import needs_yaml_quotes
 from ganger.tables.unsafe_characters import UNSAFE, escape_unsafe_characters
 
 
@@ -18,7 +18,7 @@ class _Dumper(yaml.SafeDumper):
 
 def _represent_string(dumper: _Dumper, text: str) -> yaml.ScalarNode:
     """Also quotes what only kubectl takes for a boolean or a number, such as `y` and `1e3`."""
-    style = '"' if UNSAFE.search(text) else "'" if needs_quotes(text) else None
+    style = '"' if UNSAFE.search(text) else "'" if needs_yaml_quotes(text) else None
     return dumper.represent_scalar("tag:yaml.org,2002:str", text, style)
 
 

@@ -85,7 +85,7 @@ def _facts_by_group(state: "State", kind: Kind, keys: Collection[str], now: int)
     binding = {state.pods[pod].group for pod in state.assumed}
     facts = {}
     for key in keys:
-        group = state.groups_of(kind.name).get(key)
+        group = state.groups_of_kind(kind.name).get(key)
         if group is None:
             continue
         entity = state.entity_of_group(kind.name, key)
@@ -95,7 +95,7 @@ def _facts_by_group(state: "State", kind: Kind, keys: Collection[str], now: int)
         lane = None if entity is None else state.queue.lane_of(entity, now).value
         if entity is None and group.foreign and verdict is VerdictKind.GATED:
             lane = Lane.GATED.value
-        elif entity is None and binding and not binding.isdisjoint(state.leaves_of(kind.name, key)):
+        elif entity is None and binding and not binding.isdisjoint(state.leaf_group_keys(kind.name, key)):
             lane = BINDING
         facts[key] = group_facts(quorum_part(question, group), verdict, lane)
     return facts

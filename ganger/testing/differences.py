@@ -10,7 +10,7 @@ import msgspec
 import numpy as np
 
 from ganger.domain.nodes.node_columns import NodeColumns
-from ganger.domain.state.snapshots.codec import encode_state, encoded_parts
+from ganger.domain.state.snapshots.codec import encode_state, snapshot_parts_by_name
 from ganger.domain.state.state import State
 
 _MAX_VALUE_WIDTH: Final = 300
@@ -75,7 +75,7 @@ def first_unequal_state_field(first: State, second: State) -> Unequal:
             )
         )
     else:
-        found = first_unequal_field(encoded_parts(first), encoded_parts(second))
+        found = first_unequal_field(snapshot_parts_by_name(first), snapshot_parts_by_name(second))
     return found or Unequal("(the snapshot)", encode_state(first), encode_state(second))
 
 

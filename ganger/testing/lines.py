@@ -9,7 +9,7 @@ import msgspec
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import decode_line, encode_line
 from ganger.domain.log.hash_chain import GENESIS, chained_hash
-from ganger.domain.log.upcasters import EVENT_READER, draft_event
+from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
 from ganger.domain.state.snapshots.codec import decode_state
 from ganger.domain.state.state import State
 from ganger.replay.replay import DECISION_TYPES, ArchivedLog, ReplaySource
@@ -90,6 +90,6 @@ def _encode_lines(events: Sequence[ev.Event], firsts: Collection[int]) -> list[b
     lines, batch = [], 1
     for event in events:
         batch = event.position if event.position in firsts else batch
-        written = draft_event(event.payload, actor="test")
+        written = encode_event_for_append(event.payload, actor="test")
         lines.append(encode_line(written, position=event.position, batch=batch, at=event.at))
     return lines

@@ -12,7 +12,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.scheduling.cycle import decide, decide_for, next_decision_time
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.gpu.stuck_pods import new_stuck_events, next_stuck_time
-from ganger.domain.state.pre_bind import binding_events
+from ganger.domain.state.pre_bind import binding_outcome_events
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
@@ -96,7 +96,7 @@ class MemoryCluster(MemoryLog):
             self.append(*batch.payloads)
         self.append(*new_stuck_events(self.state, self.now))
         if self.state.assumed:
-            self.append(*binding_events(self.state, self.now))
+            self.append(*binding_outcome_events(self.state, self.now))
         return self
 
     def cycle(self) -> Decision | None:

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from ganger.domain.errors import GangerError
 from ganger.domain.findings.phrase import Audience, phrase
 from ganger.domain.kube.node_facts import node_facts
-from ganger.domain.kube.pod_affinity import peer_of
+from ganger.domain.kube.pod_affinity import parse_pod_affinity_view
 from ganger.domain.kube.pod_shape import PodShape, shape_of
 from ganger.domain.log import events as ev
 from ganger.domain.nodes.node_columns import NodeColumns
@@ -113,7 +113,7 @@ def _pod_shape(pod: Manifest, *, labels: bool) -> PodShape:
     metadata = pod["metadata"]
     seen = (pod["spec"], metadata.get("namespace") or "default", metadata.get("labels") or {})
     shape = shape_of(*seen)
-    return replace(shape, peer=peer_of(*seen)) if labels else shape
+    return replace(shape, peer=parse_pod_affinity_view(*seen)) if labels else shape
 
 
 def _answers_in_subprocess(

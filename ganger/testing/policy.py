@@ -15,13 +15,13 @@ from ganger.domain.scheduling.gpu.holds import next_hold_decision
 from ganger.domain.scheduling.gpu.reservation import Reservation, ReservationPurpose
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.scheduling.group_to_try import pods_to_try
-from ganger.domain.scheduling.victims import unit_priority
-from ganger.domain.state.deadlines import deadline_of, latest_end
+from ganger.domain.scheduling.victims import priority_as_victim
+from ganger.domain.state.deadlines import deadline_of, latest_deadline
 from ganger.domain.state.gpu.pauses import preemption_pause
 from ganger.domain.state.objects import Vacancies
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.domain.state.wanted_pods import wanted_pod_count, will_replace
+from ganger.domain.state.wanted_pods import wanted_pod_count, will_replace_lost_pod
 from ganger.testing.differences import BrokenRule, Difference
 from ganger.testing.failures import assert_no_difference
 from ganger.testing.lines import log_from_events
@@ -84,7 +84,7 @@ def _may_use_held_nodes(state: State, attempt: ev.GroupAttempted, hold: Reservat
     on_held_nodes = {pod.uid for pod in state.pods.values() if pod.node in hold.nodes}
     if all(pod.owner in on_held_nodes for pod in pods):
         return True
-    end = latest_end(state, pods, attempt.at)
+    end = latest_deadline(state, pods, attempt.at)
     return end is not None and end <= (hold.expected_end_us or 0)
 
 
@@ -103,7 +103,7 @@ def _check_respects_reservations(state: State, key: str, node: str, against: Seq
 
 def _check_eviction_allowed(state: State, evicted: ev.PodEvicted, priority: int) -> None:
     victim, policy = state.pods[evicted.pod], state.policy
-    own, most = unit_priority(state, victim), priority if evicted.released else priority - 1
+    own, most = priority_as_victim(state, victim), priority if evicted.released else priority - 1
     if own > most:
         what = f"{victim.key} is {'released' if evicted.released else 'evicted'} for too low a priority"
         raise BrokenRule(what, "the victim's priority", own, f"at most {most}")
@@ -137,8 +137,8 @@ def _check_reservation_is_useful(state: State, reservation: Reservation, now: in
         return
     if reservation.purpose is not ReservationPurpose.LONG_WAIT:
         lost = state.gpu.vacancies.get(reservation.entity, Vacancies()).expected
-        goes_on = any(will_replace(state.read_objects, each) for each in lost)
-        if not (goes_on or any(pod.deletion is None for pod in state.bound_below(kind, key))):
+        goes_on = any(will_replace_lost_pod(state.read_objects, each) for each in lost)
+        if not (goes_on or any(pod.deletion is None for pod in state.bound_pods_below(kind, key))):
             raise BrokenRule(f"room is kept for {key}, which does not run", "its bound Pods", 0, "at least 1")
         return
     pods = pods_to_try(state, state.queue.entities[reservation.entity])

@@ -6,7 +6,7 @@ from typing import Literal
 
 import msgspec
 
-from ganger.domain.workloads.jobs.makers import Makers
+from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.whatif.drain import DrainedPod
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import CANNOT_TELL, EntityOutcome, WhatIfPart
@@ -47,7 +47,7 @@ def jobs_by_entity(entities: Collection[str], forks: Sequence[Fork]) -> dict[str
     keys = {entity.removeprefix("Pod/") for entity in entities if entity.startswith("Pod/")}
     for fork in forks:
         pods = [fork.state.pods[key] for key in keys if key in fork.state.pods]
-        for pod, maker in Makers.of(fork.cluster).with_makers(pods):
+        for pod, maker in OwnerLookup.for_cluster(fork.cluster).pair_with_owners(pods):
             jobs[pod.subject] = maker.job_subject(pod.namespace) or pod.subject
         keys -= {pod.key for pod in pods}
     return jobs

@@ -12,16 +12,16 @@ from ganger.domain.findings.edits import PutObject
 from ganger.domain.kube.kinds import NAMESPACE, POD
 from ganger.domain.log.envelope import USER
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.pods_of_jobs import manifest_name, qualified_kind
 from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.own_kinds import declaration_events, declarations_among, is_job_kind_manifest
 from ganger.domain.workloads.read_scope import has_listed_all, lacks_other_namespaces
 from ganger.domain.workloads.trimming.declaration import ReadKind
+from ganger.domain.workloads.user_job_kinds import is_job_kind_manifest, job_kind_events, job_kinds_among
 from ganger.domain.workloads.validation.batch_rules import (
     cron_time_zone_faults,
 )
-from ganger.domain.workloads.validation.manifest_faults import manifest_warnings, raise_if_invalid
+from ganger.domain.workloads.validation.manifest_faults import raise_if_invalid, unknown_field_warnings
 from ganger.domain.workloads.validation.updates import validate_update
 from ganger.whatif.applied_gangs import apply_pod_group, is_third_party_pod_group
 from ganger.whatif.manifest_checks import validate_submitted_manifest
@@ -40,7 +40,7 @@ def apply_to_fork(
     Jobs of unknown kinds are left out. The API server has checked those whose subjects are `accepted`.
     JobKinds are logged first, and are not reported as changes.
     """
-    if declared_now := declaration_events(cluster.state, declarations_among(manifests)):
+    if declared_now := job_kind_events(cluster.state, job_kinds_among(manifests)):
         cluster.append(declared_now, actor=USER)
     manifests = [each for each in manifests if not is_job_kind_manifest(each)]
     numbers, readers = count(), readers_in(cluster.state)
@@ -119,7 +119,7 @@ def _with_server_defaults(cluster: Cluster, manifest: dict[str, Any]) -> dict[st
     state, kind = cluster.state, qualified_kind(manifest)
     if kind not in ("Job.batch", POD.name):
         return manifest
-    key, whole = f"{_namespace_of(manifest)}/{manifest_name(manifest)}", Section(manifest)
+    key, whole = f"{_namespace_of(manifest)}/{manifest_name(manifest)}", ManifestSection(manifest)
     if kind != POD.name:
         labels = (
             whole.at("metadata", "labels").fields or whole.at("spec", "template", "metadata", "labels").fields
@@ -160,5 +160,5 @@ def _apply_read_only_kind(
         read_kind_edit_events(state, cluster.manifests_at, declared, PutObject(wanted), uid), actor=USER
     )
     change: Change = "created" if existing is None else "configured"
-    ignored = manifest_warnings(manifest, readers_in(state))
+    ignored = unknown_field_warnings(manifest, readers_in(state))
     return RequestOutcome(declared.kind, key, change, manifest, (*warnings, *ignored))

@@ -20,7 +20,7 @@ from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import by_count
 from ganger.domain.log.envelope import USER, canonical_json
 from ganger.domain.log.events import PodAdded
-from ganger.domain.state.budgets import DisruptionBudget, budget_status_among
+from ganger.domain.state.budgets import DisruptionBudget, budget_status_from_expected_pods
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.owners import owning_job_of
@@ -224,7 +224,7 @@ def _covered_pods(budget: DisruptionBudget, state: State) -> list[Pod]:
 
 
 def _healthy_pod_count(budget: DisruptionBudget, state: State) -> int:
-    return budget_status_among(budget, _covered_pods(budget, state)).healthy
+    return budget_status_from_expected_pods(budget, _covered_pods(budget, state)).healthy
 
 
 def _required_healthy_pods(fork: Fork, before: State, budget: DisruptionBudget) -> int:
@@ -233,7 +233,7 @@ def _required_healthy_pods(fork: Fork, before: State, budget: DisruptionBudget) 
     Its status also knows which Pods are not ready, so that decides, unless the change has edited the budget.
     """
     if budget.observed is None or before.budgets.get(budget.key) != budget:
-        return budget_status_among(budget, _covered_pods(budget, fork.state)).desired
+        return budget_status_from_expected_pods(budget, _covered_pods(budget, fork.state)).desired
     status = (fork.cluster.new_batch().get("PodDisruptionBudget", budget.key) or {}).get("status") or {}
     lacking = max(0, status.get("desiredHealthy", 0) - status.get("currentHealthy", 0))
     return _healthy_pod_count(budget, before) - (budget.observed.allowed or -lacking)

@@ -26,8 +26,8 @@ def gangs_below_minimum(without: State, changed: State) -> Iterator[BelowMinimum
     """The gangs that have their minimum in `without`, but not in `changed`, by name."""
     before, after = _MemberCounts(without), _MemberCounts(changed)
     for kind in (COMPOSITE, POD_GROUP):
-        for key, group in sorted(changed.groups_of(kind).items()):
-            same = without.groups_of(kind).get(key)
+        for key, group in sorted(changed.groups_of_kind(kind).items()):
+            same = without.groups_of_kind(kind).get(key)
             if group.policy != "gang" or same is None:
                 continue
             members, left = before.member_count(same), after.member_count(group)

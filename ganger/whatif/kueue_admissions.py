@@ -13,7 +13,7 @@ from ganger.domain.log.events import PodDeleted
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.reader import PodRole
-from ganger.domain.workloads.queues.kueue.reading import has_queues, kueue_reading
+from ganger.domain.workloads.queues.kueue.reading import has_cluster_queues, kueue_reading
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_GROUP
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
@@ -69,7 +69,7 @@ class AdmissionComparison:
     @staticmethod
     def is_needed(changed: Fork, outcomes: Sequence[RequestOutcome]) -> bool:
         """Whether there is anything for Kueue to decide."""
-        return has_queues(changed.state) or any(each.kind.group == KUEUE_GROUP for each in outcomes)
+        return has_cluster_queues(changed.state) or any(each.kind.group == KUEUE_GROUP for each in outcomes)
 
     def evict_and_admit(self) -> dict[Ref, Submission | None]:
         """Evict and admit. Returns the jobs on which no controller may act; None for those not looked at."""

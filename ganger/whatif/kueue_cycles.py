@@ -68,7 +68,7 @@ def simulate_kueue_cycles(fork: Fork, edited: Collection[Ref] = ()) -> KueueDeci
     """Run Kueue's cycles on `fork`. Jobs that are `edited`, or lack a Workload, get theirs first."""
     state, reading = fork.state, kueue_reading(fork.state)
     workloads, jobs = dict(reading.objects.workloads), {}
-    stops = {key: reading.stops_for(each) for key, each in workloads.items() if not each.finished}
+    stops = {key: reading.extra_admission_stops(each) for key, each in workloads.items() if not each.finished}
     for ref, uid, body in _job_objects(fork):
         if (stored := reading.owned.get(uid)) is not None and ref not in edited:
             jobs[stored.workload.key] = ref

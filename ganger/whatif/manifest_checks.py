@@ -8,7 +8,7 @@ from ganger.domain.admission import faults
 from ganger.domain.admission.claims.checks import Faults
 from ganger.domain.errors import FieldError
 from ganger.domain.workloads.jobs.pods_of_jobs import MAX_PODS, qualified_kind
-from ganger.domain.workloads.jobs.registry import READER_OF, Readers
+from ganger.domain.workloads.jobs.registry import READER_OF, ReadersByKind
 from ganger.domain.workloads.validation.manifest_faults import (
     is_built_in_kind,
     manifest_faults,
@@ -24,7 +24,7 @@ _OLD_ZONE: Final = "US/Pacific"
 
 
 def validate_submitted_manifest(
-    manifest: Mapping[str, Any], readers: Readers = READER_OF, *, is_accepted: bool = False
+    manifest: Mapping[str, Any], readers: ReadersByKind = READER_OF, *, is_accepted: bool = False
 ) -> None:
     """Raise BadRequest if `manifest` has a placeholder, is an invalid job or Pod, or wants too many Pods.
 
@@ -48,11 +48,11 @@ def _time_zone_faults(manifest: Mapping[str, Any]) -> Faults:
                 yield faults.invalid(path, name, "unknown time zone: must be a name such as Europe/Berlin")
 
 
-def _pod_count_faults(manifest: Mapping[str, Any], readers: Readers) -> list[FieldError]:
+def _pod_count_faults(manifest: Mapping[str, Any], readers: ReadersByKind) -> list[FieldError]:
     if (reader := readers.get(qualified_kind(manifest))) is None:
         return []
     try:
-        number = sum(role.number for role in reader.facts({**manifest, "status": {}}).roles)
+        number = sum(role.number for role in reader.parse_job({**manifest, "status": {}}).roles)
     except ValueError as error:
         field, _, rule = str(error).partition(": ")
         return [FieldError("FieldValueInvalid", rule, field)]

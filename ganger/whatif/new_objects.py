@@ -24,7 +24,7 @@ from ganger.domain.workloads.creation.template_defaults import template_as_creat
 from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.jobs.reader import JobPart, PodRole
 from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.queues.kueue.reading import has_queues
+from ganger.domain.workloads.queues.kueue.reading import has_cluster_queues
 from ganger.domain.workloads.validation.manifest_faults import raise_if_invalid
 from ganger.whatif.controller_objects import blocks_or_is_unknown, objects_for_pods
 from ganger.whatif.forking.forks import Fork
@@ -100,7 +100,7 @@ def _apply_kueue_webhook(fork: Fork, job: RequestOutcome, has_passed: bool) -> N
             state, fork.cluster.manifests_at, declared, PutObject(labelled), stored.uid
         )
         fork.cluster.append(edit, actor=USER)
-    if has_queues(state) and not has_passed:
+    if has_cluster_queues(state) and not has_passed:
         raise_if_invalid(
             stored.manifest,
             reader.kueue_webhook_errors(written, kueue.queue_name_of(labelled or stored.manifest)),
@@ -128,7 +128,7 @@ def _admit_pod(
     pod = written if has_passed else template_as_created(state, ref.namespace, written)
     if not has_passed and (labelled := kueue.with_queue_labels(state, pod, pod, {})) is not None:
         pod, assumed = labelled, (*kueue.describe_assumed_labels(labelled, pod), *assumed)
-    if kueue.queue_name_of(pod) and has_queues(state):
+    if kueue.queue_name_of(pod) and has_cluster_queues(state):
         gate(kueue.with_admission_gate(pod))
         return Submission(ref, (), 1, "", assumed=assumed)
     made = objects_for_pods(case, pod, [pod], 1)

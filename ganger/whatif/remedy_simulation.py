@@ -11,7 +11,7 @@ from ganger.domain.describing.figures import LogMoment, format_subject
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.edits import Configure, DeleteObject, Edit, PutObject
 from ganger.domain.findings.finding import WAIT_FOR_JOBS, Remedy
-from ganger.domain.findings.phrase import Audience, sees_all
+from ganger.domain.findings.phrase import Audience, always_visible
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.kube.resources import CPU
@@ -109,7 +109,7 @@ class RemedySimulator:
         question: HelpQuestion,
         name: str,
         unwanted: Callable[[], bool],
-        sees: Callable[[str], bool] = sees_all,
+        sees: Callable[[str], bool] = always_visible,
     ) -> TriedHelp:
         """The effects of the change `name`, one of `change_names`. Raises NotFound if it would not help.
 
@@ -135,7 +135,9 @@ class RemedySimulator:
         return msgspec.structs.replace(found, change=change)  # the cached result may be for another reader
 
 
-def proved_remedies_by_name(found: FoundHelp, sees: Callable[[str], bool] = sees_all) -> dict[str, Remedy]:
+def proved_remedies_by_name(
+    found: FoundHelp, sees: Callable[[str], bool] = always_visible
+) -> dict[str, Remedy]:
     """Return the tested remedies that have edits, by their `change_names`. `sees` is that of the answer."""
     made = {
         (each.kind, tuple(filter(sees, each.subjects)), each.after): each
@@ -162,7 +164,7 @@ class _ForkComparison:
         if entity is None:
             raise NotFound(f"{format_subject(subject)} does not wait at position {state.position}")
         self._job = entity.name
-        requested = {name for pod in state.pending_of(entity) for name, _ in pod.spec.shape.requests}
+        requested = {name for pod in state.pending_pods_of(entity) for name, _ in pod.spec.shape.requests}
         totals = totals_of(state)
         self._resource = min(
             requested & {*totals.resources, *totals.not_offered}, key=gpus_first_key, default=CPU

@@ -19,7 +19,7 @@ from ganger.domain.workloads.jobs.ownership import preserve_ownership_index
 from ganger.domain.workloads.jobs.pods_of_jobs import read_job_facts
 from ganger.domain.workloads.jobs.reader import JobReader, PodRole
 from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.other_kinds import is_job_kind
+from ganger.domain.workloads.undeclared_kinds import is_job_kind
 from ganger.history.lookup.jobs import all_jobs
 from ganger.whatif.controller_objects import blocks_or_is_unknown, simulate_job_controller
 from ganger.whatif.forking.forks import Fork

@@ -10,7 +10,7 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import first_few
-from ganger.domain.workloads.controllers.gangs import queues_of
+from ganger.domain.workloads.controllers.gangs import queue_names_of_job
 from ganger.domain.workloads.controllers.kueue import (
     describe_assumed_labels,
     has_several_workloads,
@@ -18,13 +18,13 @@ from ganger.domain.workloads.controllers.kueue import (
 )
 from ganger.domain.workloads.controllers.named_queues import named_queues
 from ganger.domain.workloads.controllers.unlisted_capacity import (
-    autoscaler_outlook,
     extender_resources,
+    predict_autoscaler_help,
     unlimited_resource_edits,
 )
 from ganger.domain.workloads.creation.added_tolerations import describe_added_tolerations
 from ganger.domain.workloads.jobs.job_pod_group import GROUP_TEMPLATE
-from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
 from ganger.domain.workloads.validation.manifest_faults import describe_possible_mistakes
@@ -72,7 +72,7 @@ def unchecked_job_clauses(
     yield from unchecked_queue_clauses(
         with_pods, {**stored, **(written or {})}, queue_name_of(stored), is_queued=is_queued
     )
-    if GROUP_TEMPLATE in Section(written or {}).at("metadata", "annotations").fields:
+    if GROUP_TEMPLATE in ManifestSection(written or {}).at("metadata", "annotations").fields:
         yield "its PodGroup is made from the Workload of another object, which was not checked"
     yield from (*top.facts.unchecked, *top.facts.excess_minimum_clauses) if top.facts else ()
     yield from describe_possible_mistakes(written or {}, readers_in(case.state))
@@ -85,7 +85,7 @@ def unchecked_queue_clauses(
     if of_kueue and not is_queued:
         yield f"no ClusterQueue was read, so it is not known whether Kueue admits it to {of_kueue}"
     for one in named_queues(written):
-        if not (of_kueue if one.key == QUEUE_LABEL else one.name in queues_of(case.state, case.job)):
+        if not (of_kueue if one.key == QUEUE_LABEL else one.name in queue_names_of_job(case.state, case.job)):
             yield f"it names the queue {one.name} in {one.path}, and that queue was not checked"
 
 
@@ -129,7 +129,8 @@ def with_unlisted_capacity(case: Case, findings: Sequence[Finding]) -> tuple[Seq
         return findings, ""
     cases = [lacking] if lacking else [Counter([one]) for one in shapes]  # other rules can exclude any Pod
     answers = (
-        autoscaler_outlook(state, each, is_about_taints=Code.SCHEDULING_TAINTS in codes) for each in cases
+        predict_autoscaler_help(state, each, is_about_taints=Code.SCHEDULING_TAINTS in codes)
+        for each in cases
     )
     may_come, limit, way_out = max(answers)
     if may_come:

@@ -6,8 +6,8 @@ from typing import Any, Final
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.pods_of_jobs import manifest_name
-from ganger.domain.workloads.jobs.registry import READER_OF, Readers
-from ganger.domain.workloads.own_kinds import is_job_kind_manifest, readers_after_apply
+from ganger.domain.workloads.jobs.registry import READER_OF, ReadersByKind
+from ganger.domain.workloads.user_job_kinds import is_job_kind_manifest, readers_after_apply
 from ganger.whatif.applied_gangs import is_third_party_pod_group
 from ganger.whatif.submitted_jobs import SubmittedJob
 from ganger.why.trial.editing import read_kind_for
@@ -15,12 +15,12 @@ from ganger.why.trial.editing import read_kind_for
 _WITHOUT_CUSTOM_KINDS: Final = frozenset({"apiextensions.k8s.io", *(kind.group for kind in KINDS)})
 
 
-def is_applied_unchanged(manifest: dict[str, Any], readers: Readers = READER_OF) -> bool:
+def is_applied_unchanged(manifest: dict[str, Any], readers: ReadersByKind = READER_OF) -> bool:
     """Whether `whatif` takes `manifest` as it is, where `apply` would skip it or take its Pods."""
     return _is_known_kind(manifest, readers) or is_unknown_job(manifest, readers)
 
 
-def is_unknown_job(manifest: dict[str, Any], readers: Readers = READER_OF) -> bool:
+def is_unknown_job(manifest: dict[str, Any], readers: ReadersByKind = READER_OF) -> bool:
     """Whether `manifest` is a custom resource of an unknown kind that has containers or requests resources.
 
     The API group of a custom resource has a dot. So a misspelt built-in kind is none, and is refused.
@@ -52,7 +52,7 @@ def unknown_job_answers(manifests: Sequence[dict[str, Any]], state: State) -> li
     ]
 
 
-def _is_known_kind(manifest: dict[str, Any], readers: Readers) -> bool:
+def _is_known_kind(manifest: dict[str, Any], readers: ReadersByKind) -> bool:
     return (
         read_kind_for(manifest, readers) is not None
         or is_third_party_pod_group(manifest)

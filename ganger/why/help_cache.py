@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from ganger.domain.errors import Refused
 from ganger.domain.findings.edits import Edit
 from ganger.domain.findings.finding import Finding, Remedy
-from ganger.domain.findings.phrase import sees_all
+from ganger.domain.findings.phrase import always_visible
 from ganger.domain.kube.kinds import Kind
 from ganger.history.times.moments import Moment
 from ganger.why.answer.explanation import Explanation, HelpfulChange
@@ -89,7 +89,7 @@ class HelpCache:
         question: HelpQuestion,
         unwanted: Callable[[], bool],
         level: int = 1,
-        sees: Callable[[str], bool] = sees_all,
+        sees: Callable[[str], bool] = always_visible,
     ) -> FoundHelp:
         """The explanation with what would help. The search ends if it is `unwanted`. Raises as `why`."""
         kind, key, at = question

@@ -8,7 +8,7 @@ from typing import TypeAlias
 
 from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.phrase import Audience, Ref, RefList, phrase, sees_all
+from ganger.domain.findings.phrase import Audience, Ref, RefList, always_visible, phrase
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, WORKLOAD, Kind
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.objects import Group, Pod
@@ -44,7 +44,7 @@ def why(
     now: int | None = None,
     level: int = 1,
     budget: _Budget = None,
-    sees: Callable[[str], bool] = sees_all,
+    sees: Callable[[str], bool] = always_visible,
 ) -> Explanation:
     """Explain why the object is placed, waits or is deleted, as of `position` (None: the newest).
 
@@ -74,7 +74,7 @@ def why_job(
     now: int | None = None,
     level: int = 1,
     budget: _Budget = None,
-    sees: Callable[[str], bool] = sees_all,
+    sees: Callable[[str], bool] = always_visible,
 ) -> Explanation:
     """Explain why the job `ref` has not started; if it is deleted, first why it waited until then.
 
@@ -222,7 +222,7 @@ def _kind_in_log(state: State, kind: Kind, key: str) -> Kind:
     """The kind of an object in the log. Users call a gang of another system as it is called there."""
     if kind in (POD_GROUP, WORKLOAD) and record_of(state, kind.name, key) is None:
         for other in (POD_GROUP, COMPOSITE_POD_GROUP):
-            group = state.groups_of(other.name).get(key)
+            group = state.groups_of_kind(other.name).get(key)
             if group is not None and group.foreign:
                 return other
     return kind

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple, TypeVar
 from ganger.domain.errors import GangerError, PositionConflict, Unfoldable
 from ganger.domain.log.envelope import OBSERVER, SCHEDULER, Draft
 from ganger.domain.log.events import Event, Payload
-from ganger.domain.log.upcasters import EVENT_READER, draft_event
+from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
 from ganger.domain.scheduling.commit_check import is_still_valid
 from ganger.store.append import EventBatch as AppendedBatch
 from ganger.store.log import AppendOutcome, EventLog, ExtraWrite
@@ -102,7 +102,7 @@ class CommittingLog(FoldedLog):
         with self.lock:
             at = self.clock.now()
             appended = self._log_for_append().append(
-                [draft_event(payload, actor=actor, cause=cause) for payload in payloads],
+                [encode_event_for_append(payload, actor=actor, cause=cause) for payload in payloads],
                 at=at,
                 expected=self.state.position,
                 epoch=epoch,
@@ -120,7 +120,7 @@ class CommittingLog(FoldedLog):
         `listing` means that more of the same list follows, so no snapshot is saved until a batch without it.
         Raises Unfoldable, and writes nothing, if the fold cannot take one of `payloads`.
         """
-        drafts = [draft_event(payload, actor=OBSERVER) for payload in payloads]
+        drafts = [encode_event_for_append(payload, actor=OBSERVER) for payload in payloads]
 
         def admit() -> tuple[list[Exception | None], list[AdmittedRequest]]:
             return [None], [AdmittedRequest(0, payloads, AppendedBatch(drafts=drafts, at=self.clock.now()))]
@@ -219,7 +219,10 @@ class CommittingLog(FoldedLog):
 
 
 def _decision_drafts(decision: "Decision") -> list[Draft]:
-    return [draft_event(payload, actor=SCHEDULER, cause=decision.cause) for payload in decision.payloads]
+    return [
+        encode_event_for_append(payload, actor=SCHEDULER, cause=decision.cause)
+        for payload in decision.payloads
+    ]
 
 
 def _numbered_events(payloads: Sequence[Payload], first: int, at: int) -> list[Event]:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from ganger.domain.errors import Forbidden, PositionConflict
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.log.envelope import USER
-from ganger.domain.log.upcasters import draft_event
+from ganger.domain.log.upcasters import encode_event_for_append
 from ganger.store.append import EventBatch as AppendedBatch
 from ganger.store.log import EventLog
 from ganger.worker.atomic_commit import AdmittedRequest, CannotFold, CommittingLog
@@ -174,7 +174,7 @@ class Cluster(CommittingLog, ObjectViews):
                 payloads = [] if request.dry_run else batch.payloads[mark.count :]
                 # With the prefix, a user named "scheduler" is not taken for the scheduler.
                 by = actor if request.user is None else f"{USER}:{request.user}"
-                drafts = [draft_event(payload, actor=by) for payload in payloads]
+                drafts = [encode_event_for_append(payload, actor=by) for payload in payloads]
                 appended = AppendedBatch(drafts=drafts, at=at, idempotency_key=request.idempotency_key)
             except Exception as error:  # noqa: BLE001 — raised in the caller's thread
                 results.append(error)

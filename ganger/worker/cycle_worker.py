@@ -17,7 +17,7 @@ from ganger.domain.log.events import Event, GroupAttempted, Payload
 from ganger.domain.scheduling.cycle import decide, next_decision_time
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.gpu.stuck_pods import new_stuck_events, next_stuck_time
-from ganger.domain.state.pre_bind import binding_events, next_bind_deadline
+from ganger.domain.state.pre_bind import binding_outcome_events, next_bind_deadline
 from ganger.domain.state.state import State
 from ganger.store.errors import CommitConflict
 from ganger.store.fair_lock import FairLock
@@ -113,7 +113,9 @@ class Decider:
         """The next moment at which an entity is due to be scheduled; None: never."""
         state, now = self.cluster.state, self.cluster.clock.now()
         return earliest(
-            next_decision_time(state, now), state.queue.next_incomplete_report(now), next_stuck_time(state)
+            next_decision_time(state, now),
+            state.queue.next_incomplete_report_time(now),
+            next_stuck_time(state),
         )
 
     def decide_due(self) -> bool:
@@ -293,7 +295,7 @@ class Worker(Decider):
         due = next_bind_deadline(self.cluster.state)
         if due is None or due > now:
             return False
-        events = list(binding_events(self.cluster.state, now))
+        events = list(binding_outcome_events(self.cluster.state, now))
         with suppress(PositionConflict):
             self.cluster.append(events, actor=manager.ACTOR, epoch=self.epoch)
         return True

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from ganger.domain.log.envelope import OBSERVER, encode_line
 from ganger.domain.log.events import Event, Payload, subjects_of_event
-from ganger.domain.log.upcasters import draft_event
+from ganger.domain.log.upcasters import encode_event_for_append
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.store.beginnings import Start
@@ -45,7 +45,9 @@ class UnwrittenLog(EventLog):
             self._store = self._opened()
             for at, together in groupby(self.events, key=lambda event: event.at):
                 while part := list(islice(together, PAGE)):
-                    self.append([draft_event(event.payload, actor=OBSERVER) for event in part], at=at)
+                    self.append(
+                        [encode_event_for_append(event.payload, actor=OBSERVER) for event in part], at=at
+                    )
         return self._store
 
     @contextmanager
@@ -110,7 +112,7 @@ class UnwrittenLog(EventLog):
 
     def _encode_event_at(self, position: int) -> StoredEvent:
         event = self.events[position - 1]
-        drafted = draft_event(event.payload, actor=OBSERVER)
+        drafted = encode_event_for_append(event.payload, actor=OBSERVER)
         line = encode_line(drafted, position=position, batch=position, at=event.at)
         return StoredEvent(position, drafted.type, event.at, line, b"")
 

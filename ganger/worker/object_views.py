@@ -147,7 +147,7 @@ def record_of(state: State, kind: str, key: str) -> Record | None:
         case "Pod":
             return state.pods.get(key)
         case "PodGroup" | "CompositePodGroup":
-            return state.groups_of(kind).get(key)
+            return state.groups_of_kind(kind).get(key)
         case "Node":
             return state.node_records.get(key)
         case _:
@@ -189,7 +189,7 @@ def records_of(state: State, kind: str) -> Mapping[str, Record]:
         case "Pod":
             return state.pods
         case "PodGroup" | "CompositePodGroup":
-            return state.groups_of(kind)
+            return state.groups_of_kind(kind)
         case "Node":
             return state.node_records
         case _:

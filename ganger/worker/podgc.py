@@ -7,7 +7,7 @@ Source: Kubernetes 1.37, pkg/controller/podgc; decision 11.
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import IMPORT, decode_line
-from ganger.domain.state.objects import Absence
+from ganger.domain.state.objects import NodeAbsence
 from ganger.domain.state.state import State
 from ganger.store.log import EventLog
 from ganger.worker.batch import Batch
@@ -42,7 +42,7 @@ class PodGC:
             batch.delete(POD, pod.key, grace=0)
         return since.position
 
-    def _missing_nodes(self, state: State) -> dict[str, Absence]:
+    def _missing_nodes(self, state: State) -> dict[str, NodeAbsence]:
         """The missing nodes, except those that were missing in an imported cluster."""
         if not state.absent:
             return {}

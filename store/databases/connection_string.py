@@ -14,7 +14,7 @@ from sqlalchemy import URL, make_url
 from sqlalchemy.dialects.postgresql.psycopg import PGDialect_psycopg
 from sqlalchemy.exc import ArgumentError
 
-from ganger.domain.kube.locations import mask_secrets
+from ganger.domain.kube.url_masking import mask_secrets
 from ganger.store.errors import StoreError
 
 _SCHEME: Final = re.compile(r"^postgres(ql)?(\+\w+)?://")

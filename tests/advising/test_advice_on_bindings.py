@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from ganger.domain.describing.advice import advice_on_binding
+from ganger.domain.describing.advice import advice_if_binding_is_unfit
 from ganger.domain.nodes.filter import fits_on_node
 from ganger.domain.nodes.plugins.registry import USAGE_FILTERS
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
@@ -55,7 +55,7 @@ def test_binding_gets_advice_exactly_if_pod_does_not_fit_the_node(
     usage = state.nodes.usage_for_cycle()
     for (pod, shape), node in product(pods_with_shapes(state, [state.pods[key] for key in waiting]), nodes):
         expected = fits_on_node(usage, shape, usage.columns.row[node])
-        assert (advice_on_binding(state, pod, node, 0) is None) == expected, (pod.key, node)
+        assert (advice_if_binding_is_unfit(state, pod, node, 0) is None) == expected, (pod.key, node)
 
 
 def test_usage_filters_are_only_node_ports_and_node_resources_fit() -> None:

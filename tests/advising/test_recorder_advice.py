@@ -57,7 +57,7 @@ def test_adviser_error_is_logged_and_advice_resumes_after_a_pause(
 ) -> None:
     advice = RecorderAdvice(record.cluster, GapTracker(), ())
     with pytest.MonkeyPatch.context() as patch:
-        patch.delattr(State, "pending_of")
+        patch.delattr(State, "pending_pods_of")
         assert advice.due_advice() == []
     assert "pending_of" in caplog.text
     assert advice.due_advice() == []

@@ -38,7 +38,7 @@ def test_why_map_page_and_cli_agree_with_state_after_a_claim_scenario(
     for record in (
         *state.pods.values(),
         *state.groups.values(),
-        *state.groups_of("CompositePodGroup").values(),
+        *state.groups_of_kind("CompositePodGroup").values(),
     ):
         kind, namespace, name = record.subject.lower().split("/")
         path = f"/namespaces/{namespace}/{kind}s/{name}"

@@ -19,7 +19,7 @@ from msgspec import inspect as info
 
 from ganger.domain.log.envelope import Draft, canonical_json
 from ganger.domain.log.events import PAYLOADS, VERSIONS
-from ganger.domain.log.upcasters import draft_event
+from ganger.domain.log.upcasters import encode_event_for_append
 from support.objects.build import VIRTUAL_START_US
 from support.objects.two_tenants import simulate
 from support.paths import REPO, TESTS
@@ -87,7 +87,8 @@ def _example(of: info.Type, *, is_full: bool) -> Any:
 
 def _drafts_of_all_types(*, is_full: bool) -> list[Draft]:
     return [
-        draft_event(_example(info.type_info(each), is_full=is_full), actor="t") for each in PAYLOADS.values()
+        encode_event_for_append(_example(info.type_info(each), is_full=is_full), actor="t")
+        for each in PAYLOADS.values()
     ]
 
 

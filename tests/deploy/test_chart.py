@@ -16,7 +16,7 @@ from ganger.cli.policies import read_scheduler_config
 from ganger.domain.admission.configuration.policy import dump_policy
 from ganger.domain.kube.policy import ORDERS, POLICIES, GpuPolicy
 from ganger.domain.log.scheduler_version import VERSION
-from ganger.domain.workloads.own_kinds import as_manifest
+from ganger.domain.workloads.user_job_kinds import job_kind_to_manifest
 from support.api_servers.real_api_server import needs_assets
 from support.api_servers.shared_planes import shared_api_server
 from support.commands.deployed import POSTGRESQL, REPO, SCHEDULER, deployed, kustomized
@@ -171,7 +171,7 @@ def test_custom_kinds_are_mounted_as_a_file_and_get_watch_permission(
     ((name, text),) = objects[f"ConfigMap/{volume['configMap']['name']}"]["data"].items()
     assert f"--kinds={folder}/{name}" in container["args"]
     (tmp_path / name).write_text(text)
-    assert list(map(as_manifest, read_job_kinds([str(tmp_path / name)]))) == kinds
+    assert list(map(job_kind_to_manifest, read_job_kinds([str(tmp_path / name)]))) == kinds
     rule = {"apiGroups": ["elastic.example.com"], "resources": ["elasticjobs"], "verbs": ["list", "watch"]}
     role = "ClusterRole/ganger-recorder"
     assert objects[role]["rules"] == plain[role]["rules"] + [rule] * len(kinds)

@@ -17,7 +17,7 @@ def no_node_is_avoided(patch: pytest.MonkeyPatch) -> None:
 
 
 def a_failed_gang_keeps_no_capacity(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(kept_capacity, "will_replace", lambda *_: False)
+    patch.setattr(kept_capacity, "will_replace_lost_pod", lambda *_: False)
 
 
 def no_pod_is_stuck(patch: pytest.MonkeyPatch) -> None:
@@ -52,7 +52,7 @@ def a_job_loses_its_place(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(
         kept_capacity, "return_window_end", lambda record: record and record.lost_us and record.lost_us + 1
     )
-    patch.setattr(job_records, "_on_single_pod_added", lambda *_: None)
+    patch.setattr(job_records, "_match_new_pod_to_lost_pod", lambda *_: None)
     patch.setattr(waits, "carried_over_wait", lambda *_: 0)
 
 

@@ -52,7 +52,7 @@ def test_judge_flags_evicted_job_passing_namespace_with_fewer_gpus(cluster_of, m
 
 
 def test_judge_flags_node_hold_by_gang_that_has_not_waited_enough(cluster_of, monkeypatch):
-    monkeypatch.setattr(holds._HoldReview, "_has_enough_credit", lambda *_: True)
+    monkeypatch.setattr(holds._HoldReview, "_has_waited_long_enough", lambda *_: True)
     cluster = cluster_of(2, hold_after_us=MINUTE).submit("red/old", gpus=1).run(3600)
     with pytest.raises(Violation, match=UNEARNED_HOLD):
         cluster.submit("blue/big", 2).run(300)

@@ -6,7 +6,7 @@ from failing_cluster.jobs import Job
 from failing_cluster.kubelets import Fault
 from failing_cluster.objects import DAY, HOUR, MINUTE
 from failing_cluster.test_failure_scenarios import cluster_of  # noqa: F401
-from ganger.domain.describing.next_try import _describe_order_reason
+from ganger.domain.describing.next_try import _describe_why_ahead_in_queue
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log import events as ev
@@ -358,7 +358,7 @@ def test_the_queue_says_why_the_replacement_of_a_lost_pod_is_ahead(cluster_of): 
     cluster.submit("blue/urgent", priority=100)
     cluster.run(MINUTE)
     evicted, small = sorted(cluster.world.state.queue.entities.values(), key=lambda each: each.name)
-    assert _describe_order_reason(cluster.world.state, evicted, small, ()) == "replaces a lost Pod"
+    assert _describe_why_ahead_in_queue(cluster.world.state, evicted, small, ()) == "replaces a lost Pod"
 
 
 def test_elastic_gang_at_its_minimum_does_not_block_node_hold_of_pod(cluster_of):  # noqa: F811

@@ -147,7 +147,9 @@ def test_queue_of_identical_jobs_costs_only_a_few_refusals_per_job(monkeypatch):
         played.apply([node("n", cpu="1"), *jobs])
         played.wait(6000 * SECOND)
 
-    calls, original = count(), equal_entities.repeat_refusal
-    monkeypatch.setattr(equal_entities, "repeat_refusal", lambda *given: (next(calls), original(*given)))
+    calls, original = count(), equal_entities.simulate_repeated_refusal
+    monkeypatch.setattr(
+        equal_entities, "simulate_repeated_refusal", lambda *given: (next(calls), original(*given))
+    )
     assert PlayedCluster(SkippingWorker, sweep, 0, Limits(3)).worker.skipped == 98 * 99 // 2
     assert next(calls) < 10 * 100

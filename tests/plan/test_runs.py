@@ -7,7 +7,7 @@ import pytest
 from ganger.cli.policies import default_policy_config
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
-from ganger.domain.state.stored_manifests import RUN_SECONDS, read_template
+from ganger.domain.state.stored_manifests import RUN_SECONDS, parse_pod_template_spec
 from ganger.history.times.moments import Moment
 from ganger.plan.goal import WaitGoal, fewest_sufficient_nodes, next_node_counts
 from ganger.plan.load import CannotPlan, drop_jobs_fitting_no_node, load_of_trace
@@ -108,7 +108,7 @@ def test_simulate_and_plan_apply_time_limits_and_namespaces_of_a_trace(tmp_path,
 
 def limits_of(load):
     templates = [load.templates[each.pods[0].template] for each in load.jobs]
-    return [(each.namespace, read_template(each.spec).deadline_s) for each in templates]
+    return [(each.namespace, parse_pod_template_spec(each.spec).deadline_s) for each in templates]
 
 
 class LiveRun:

@@ -10,7 +10,7 @@ from ganger.domain.kube.kinds import KINDS, POD
 from ganger.domain.kube.policy import GPU, POLICIES
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.domain.nodes.claim_usage import ClaimUsage, NodeAnswers
+from ganger.domain.nodes.claim_usage import ClaimUsage, NodeFilterResults
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.reducer import fold
@@ -54,10 +54,10 @@ def test_decisions_are_atomic_and_never_allocate_a_device_or_volume_twice(seed: 
 
 
 def decide_without_cache(state: State, now: int) -> Decision | None:
-    def ask_again(usage: ClaimUsage, plugin: str, demand: object) -> NodeAnswers:
-        return NodeAnswers(plugin, usage._cycles[plugin], demand, usage._columns)
+    def ask_again(usage: ClaimUsage, plugin: str, demand: object) -> NodeFilterResults:
+        return NodeFilterResults(plugin, usage._cycles[plugin], demand, usage._columns)
 
-    with patch.object(ClaimUsage, "_cached_answers", ask_again):
+    with patch.object(ClaimUsage, "_cached_filter_results", ask_again):
         return decide(state, now)
 
 

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.decision import Decision
-from ganger.domain.scheduling.victims import unit_priority
+from ganger.domain.scheduling.victims import priority_as_victim
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import copy_state, decode_state, encode_state
 from ganger.domain.state.state import State
@@ -130,7 +130,7 @@ def _check_eviction(before: State, decision: Decision, after: State, now: int) -
     rank = before.queue.entities[attempt.entity].priority
     for key in attempt.victims:
         victim = before.pods[key]
-        assert unit_priority(before, victim) < rank
+        assert priority_as_victim(before, victim) < rank
         found = None if victim.group is None else before.groups.get(victim.group)
         if evicted and found is not None and found.disrupted_whole:
             assert set(before.members_of(found.key).bound) <= set(attempt.victims)

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.filter import fits_on_node
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
-from ganger.domain.scheduling.pod_rules import pod_rules_apply, pods_with_shapes
+from ganger.domain.scheduling.pod_rules import inter_pod_rules_apply, pods_with_shapes
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
@@ -75,7 +75,7 @@ def placements(state: State, pods: list[Pod]) -> Iterator[Where]:
     """Every way in which some of `pods` can be on nodes together."""
     usage = usage_with_nominated(state, 0, pods)
     members = pods_with_shapes(state, pods)
-    rules = pod_rules_apply(state, pods)
+    rules = inter_pod_rules_apply(state, pods)
     for rows in product((None, *range(len(usage))), repeat=len(pods)):
         chosen = [
             (pod, shape, row) for (pod, shape), row in zip(members, rows, strict=True) if row is not None
@@ -119,7 +119,7 @@ def check_proof(objects: list[Manifest]) -> None:
     (entity,) = state.queue.entities.values()
     if entity.gate is not None:
         return
-    tree, pods = state.tree_of(entity), list(state.pending_of(entity))
+    tree, pods = state.tree_of(entity), list(state.pending_pods_of(entity))
     shown = check_feasibility(state, entity, state.at)
     event(shown.proof)
     if shown.missed:

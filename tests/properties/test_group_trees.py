@@ -133,7 +133,7 @@ def check_attempt(state: State, groups: Sequence[GroupFinding], bound: Collectio
             assert each.parent is None or each.parent in counted
         if each.group not in counted:
             continue
-        leaves = state.leaves_of(group.kind, group.key)
+        leaves = state.leaf_group_keys(group.kind, group.key)
         running = [key for one in leaves for key in state.members_of(one).bound]
         below = [one.group for one in groups if one.parent == each.group and one.group in counted]
         assert len(running if group.kind == "PodGroup" else below) >= group.min_count
@@ -201,9 +201,9 @@ def test_topology_fast_paths_decide_the_same_as_trying_every_domain(
     with pytest.MonkeyPatch.context() as patch:
         story = MemoryLog(*objects).append(SchedulerConfigured(siblings=siblings))
         surveyed = decide(story.state, story.now)
-        patch.setattr(tree, "can_survey", lambda _: False)
+        patch.setattr(tree, "can_predict_by_counting", lambda _: False)
         stepped = decide(story.state, story.now)
-        patch.setattr(tree, "can_fill_domains", lambda *_: False)
+        patch.setattr(tree, "can_try_all_domains_at_once", lambda *_: False)
         tried = decide(story.state, story.now)
     assert surveyed == tried
     assert stepped == tried

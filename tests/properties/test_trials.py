@@ -105,7 +105,7 @@ def test_trial_spends_no_search_budget_on_other_waiting_gangs(store):
         live.apply(group(name, size), *(pod(f"{name}-{at}", gpu=4, group=name) for at in range(size)))
     trial = Trial(live.cluster, live.cluster.state, live.clock.now())
     assert trial.run(goal_for(trial.state, "PodGroup", "default/wanted"), SearchBudget(1)) == ()
-    assert trial.state.queue.first_due(trial.now).name == "PodGroup/default/g0"
+    assert trial.state.queue.next_entity_to_try(trial.now).name == "PodGroup/default/g0"
 
 
 def test_expired_search_budget_interrupts_device_selector_evaluation():

@@ -21,7 +21,7 @@ from ganger.domain.observing.observer import Observation, Observer
 from ganger.domain.state import reducer
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
-from ganger.domain.workloads.trimming.observed_manifests import best_effort_key
+from ganger.domain.workloads.trimming.observed_manifests import best_effort_object_key
 from ganger.record.writer import RecordWriter
 from ganger.replay.exporting.retention import prune
 from ganger.store.engine import Store
@@ -55,7 +55,7 @@ def _recording(path: Path) -> list[Observation]:
 
 def _existing_objects(observations: list[Observation]) -> list[Observation]:
     """Return what lists would contain after `observations`."""
-    last = {(each.api_group, each.kind, best_effort_key(each.object)): each for each in observations}
+    last = {(each.api_group, each.kind, best_effort_object_key(each.object)): each for each in observations}
     return [last[name] for name in sorted(last) if last[name].change != "DELETED"]
 
 
@@ -75,7 +75,7 @@ def test_observer_restored_from_journal_emits_the_same_events(
         assert canonical_json([*Observer(memory).observe(each, NOW)]) == canonical_json(
             [*steady.observe(each, NOW)]
         )
-        page = memory.next_page()
+        page = memory.take_page_of_changes()
         pages = [page.body] if page.complete else [*pages, page.body]
 
 
@@ -258,7 +258,11 @@ def test_version_1_log_header_is_read_with_keep_scheduling_default(log: EventLog
     old = first.line.replace(b'"version":4', b'"version":1').replace(b'"minorFrom":"none",', b"")
     assert b'"version":1' in old
     observed = EVENT_READER.decode_event(first.type, old).payload
-    assert (observed.cluster, observed.keep, observed.version.rules_minor) == ("uid-a", "scheduling", 37)
+    assert (observed.cluster, observed.keep, observed.version.minor_of_applied_rules) == (
+        "uid-a",
+        "scheduling",
+        37,
+    )
 
 
 def test_writer_with_other_cluster_or_keep_flag_is_refused_without_takeover(log: EventLog) -> None:

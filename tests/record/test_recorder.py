@@ -22,7 +22,7 @@ from ganger.domain.kube.kinds import (
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Event, NotWatched
 from ganger.domain.state.snapshots.codec import copy_state, decode_state
-from ganger.domain.workloads.read_kinds.objects import is_kind_read, object_of
+from ganger.domain.workloads.read_kinds.objects import find_manifest, is_kind_read
 from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
 from ganger.history.gaps import gaps_between
 from ganger.history.history import object_history
@@ -403,7 +403,7 @@ def test_role_without_quota_permissions_gives_one_warning_and_no_gap(
         recording.server.forbidden.clear()
         recording.until(lambda: {("LimitRange", ""), ("ResourceQuota", "")} <= recording.cluster.state.listed)
 
-    assert object_of(recording.cluster.state, RESOURCE_QUOTA, "default/cap")
+    assert find_manifest(recording.cluster.state, RESOURCE_QUOTA, "default/cap")
     assert recording.gaps("forbidden") == []
 
 

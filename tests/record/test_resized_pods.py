@@ -6,7 +6,7 @@ import pytest
 
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.observing.observer import Observation
-from ganger.domain.workloads.trimming.trimmed_objects import decode_whole
+from ganger.domain.workloads.trimming.trimmed_objects import decode_without_nulls
 from ganger.record.writer import Keep, RecordWriter
 from ganger.sources.api_server.watches import parse_pod_watch_line
 from ganger.store.engine import Store
@@ -59,6 +59,6 @@ def test_node_usage_follows_each_step_of_an_in_place_pod_resize(
 
 
 def test_shrinking_pod_in_a_dump_counts_with_its_allocated_resources(tmp_path: Path) -> None:
-    shrinks = decode_whole(_resized("container", 1, 3, 3).object)
+    shrinks = decode_without_nulls(_resized("container", 1, 3, 3).object)
     with observed(tmp_path, added(node("n1"), shrinks), listed=True) as cluster:
         assert cluster.state.nodes.used("n1")["cpu"] == 13

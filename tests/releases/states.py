@@ -32,7 +32,9 @@ def described(state: State) -> dict[str, Any]:
     parts = {name: getattr(state, name) for name in _PARTS}
     # Earlier releases have vacancies in the State itself, and only for gangs with Pods on nodes.
     vacancies = getattr(state, "gpu", state).vacancies.items()
-    parts["vacancies"] = {name: each for name, each in vacancies if state.bound_below(*name.split("/", 1))}
+    parts["vacancies"] = {
+        name: each for name, each in vacancies if state.bound_pods_below(*name.split("/", 1))
+    }
     parts["queue"] = state.queue.entities
     parts["nodes"] = {name: state.nodes.facts(name) for name in state.node_records}
     parts["read_objects"] = {key: each for kind in state.read_objects.values() for key, each in kind.items()}

@@ -15,7 +15,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import Envelope, canonical_json, decode_line, encode_line
 from ganger.domain.log.hash_chain import GENESIS
 from ganger.domain.log.scheduler_version import RULES, SCHEDULER
-from ganger.domain.log.upcasters import draft_event
+from ganger.domain.log.upcasters import encode_event_for_append
 from ganger.domain.scheduling.commit_check import is_still_valid
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.snapshots.codec import copy_state, encode_state
@@ -256,7 +256,9 @@ def test_replay_detects_an_attempt_for_an_already_bound_pod() -> None:
         snapshot=4,
     )
     lines = lines_of(memory_cluster)
-    lines.append(encode_line(draft_event(again, actor="test"), position=5, batch=5, at=VIRTUAL_START_US))
+    lines.append(
+        encode_line(encode_event_for_append(again, actor="test"), position=5, batch=5, at=VIRTUAL_START_US)
+    )
     found = replay(Lines(lines)).divergence
     assert found is not None
     assert (found.position, found.decided) == (5, None)

@@ -15,7 +15,7 @@ from ganger.cli.observing import open_observed
 from ganger.cli.settings import ObservedCluster
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import NotWatched, SchedulerConfigured
-from ganger.domain.log.upcasters import EVENT_READER, draft_event
+from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
 from ganger.history.timeline import DAY, build_timeline
 from ganger.replay.exporting.retention import prune
 from ganger.report import projection
@@ -42,7 +42,7 @@ def batches(tmp_path_factory):
     with closing(open_store(str(path), create=False, read_only=True)) as store:
         by_time = groupby(events_of(EventLog(store, "default")), key=lambda event: event.at)
         return [
-            EventBatch(drafts=[draft_event(e.payload, actor="a") for e in same], at=at)
+            EventBatch(drafts=[encode_event_for_append(e.payload, actor="a") for e in same], at=at)
             for at, same in by_time
         ]
 
@@ -236,7 +236,9 @@ def test_a_record_ends_with_the_last_heartbeat_of_a_recorder_that_is_gone(
 @pytest.mark.parametrize(("early_us", "notes"), [(200, 0), (SECOND, 1)])
 def test_recording_gap_that_begins_at_report_end_adds_no_note(sqlite_store, batches, early_us, notes):
     end = batches[-1].at + 5 * SECOND
-    stopped = draft_event(NotWatched(cause="stopped", kinds=("pods",), since=end - early_us), actor="a")
+    stopped = encode_event_for_append(
+        NotWatched(cause="stopped", kinds=("pods",), since=end - early_us), actor="a"
+    )
     log = filled_log(sqlite_store, [*batches, EventBatch(drafts=[stopped], at=end)])
     found = build_projection(open_cluster(log, now=end + 99 * SECOND), batches[-1].at)
     assert (found.end, len(found.notes)) == (end, notes)
@@ -259,7 +261,8 @@ def test_projection_of_cluster_dump_begins_at_its_oldest_job():
 @pytest.mark.parametrize(("silent_us", "lasts_us"), [(DAY, DAY), (DAY + 1, 0)])
 def test_projection_of_simulation_idle_over_a_day_ends_at_last_event(sqlite_store, silent_us, lasts_us):
     log = filled_log(
-        sqlite_store, [EventBatch(drafts=[draft_event(SchedulerConfigured(), actor="a")], at=SECOND)]
+        sqlite_store,
+        [EventBatch(drafts=[encode_event_for_append(SchedulerConfigured(), actor="a")], at=SECOND)],
     )
     last = log.head().at
     assert build_projection(open_cluster(log, now=last + silent_us)).end == last + lasts_us

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.state.deadlines import deadline_of, latest_end, limits_revision
+from ganger.domain.state.deadlines import deadline_of, latest_deadline, time_limits_revision
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.plan.recorded_load import read_load_from_store
 from ganger.replay.exporting.redact import redact_log
@@ -92,7 +92,7 @@ def test_a_gang_has_the_deadline_of_its_last_pod(limits, last):
     for each, limit in zip(pods, limits, strict=True):
         each["spec"]["activeDeadlineSeconds"] = limit
     world.see(*pods)
-    assert latest_end(world.state, world.state.pods.values(), VIRTUAL_START_US) == last
+    assert latest_deadline(world.state, world.state.pods.values(), VIRTUAL_START_US) == last
 
 
 def test_a_plan_gives_a_pod_the_deadline_of_its_job(sqlite_store):
@@ -114,19 +114,19 @@ def test_incrementally_updated_deadline_equals_that_of_reloaded_state(changes):
     world = SchedulerWorld()
     world.see(member())
     for manifest, change in changes:
-        fork, revision = world.state.fork(), limits_revision(world.state)
+        fork, revision = world.state.fork(), time_limits_revision(world.state)
         before = deadline_of(world.state, world.pod("x-0"), VIRTUAL_START_US)
         world.see(manifest, change=change)
         after = deadline_of(world.state, world.pod("x-0"), VIRTUAL_START_US)
         anew = decode_state(encode_state(world.state))
         assert after == deadline_of(anew, anew.pods["default/x-0"], VIRTUAL_START_US)
-        assert after == before or limits_revision(world.state) != revision
+        assert after == before or time_limits_revision(world.state) != revision
         assert deadline_of(fork, fork.pods["default/x-0"], VIRTUAL_START_US) == before
 
 
 def test_job_update_with_same_deadline_leaves_limits_revision_unchanged():
     world = SchedulerWorld()
     world.see(batch_job(100))
-    revision = limits_revision(world.state)
+    revision = time_limits_revision(world.state)
     world.see(batch_job(100, parallelism=3))
-    assert limits_revision(world.state) == revision
+    assert time_limits_revision(world.state) == revision

@@ -50,7 +50,7 @@ class Gang(SchedulerWorld):
             journal = Journal(self.pages)
             self.observer = Observer(journal, schedules=lambda: self.state.schedules)
             super().see(each, change=change)
-            self.pages.append(journal.next_page().body)
+            self.pages.append(journal.take_page_of_changes().body)
 
     def pods(self, prefix, count=4, *, annotations=(), selector=None, owner="job", uid=None, **more):
         annotations = {**self.annotations, **dict(annotations)}

@@ -17,9 +17,9 @@ from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.nodes import node_columns, node_usage
 from ganger.domain.state import queue, stored_manifests
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
-from ganger.domain.state.gpu import part
+from ganger.domain.state.gpu import policy_state
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs import makers
+from ganger.domain.workloads.jobs import owner_lookup
 from ganger.domain.workloads.queues.kueue import reading
 from ganger.schedule import status_reporter
 from ganger.schedule.api_requests import ServerAnswer
@@ -34,7 +34,7 @@ FIXED_SIZES = (
     (gpu_counts, "_MAX_CACHED"),
     (node_columns, "_MAX_MEMOIZED"),
     (node_usage, "_MOST_CACHES"),
-    (part, "_CACHES"),
+    (policy_state, "_CACHES"),
 )
 """Caches that hold a few megabytes at most. A test has too few Jobs to fill them."""
 
@@ -117,7 +117,7 @@ def test_scheduler_retains_no_objects_of_deleted_jobs(sqlite_store, monkeypatch,
             world._writer,
             world._actuators,
             metrics,
-            makers.Makers.of(world.cluster).known,
+            owner_lookup.OwnerLookup.for_cluster(world.cluster).known,
             reading._TRANSLATED,
         )
         counts.append(count_reachable(roots, but=(sqlite_store, world.server, world.cluster.log)))
@@ -132,9 +132,9 @@ def test_manifest_cache_is_invalidated_when_the_log_rolls_back(sqlite_store):
 
     def job_named(name):
         manifests = {world.state.pods["ns/p"].manifest: {"metadata": {"labels": {JOB_NAME: name}}}}
-        ((_, maker),) = makers.Makers.of(world.cluster, lambda _: manifests).with_makers(
-            [world.state.pods["ns/p"]]
-        )
+        ((_, maker),) = owner_lookup.OwnerLookup.for_cluster(
+            world.cluster, lambda _: manifests
+        ).pair_with_owners([world.state.pods["ns/p"]])
         return dict(maker.labels)[JOB_NAME]
 
     assert [job_named("lost"), job_named("not read")] == ["lost", "lost"]

@@ -5,7 +5,7 @@ from itertools import permutations
 import pytest
 from msgspec.structs import replace
 
-from ganger.domain.describing.contention import entity_waits_since
+from ganger.domain.describing.contention import entity_wait_start_time
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.log import events as ev
@@ -116,7 +116,7 @@ def test_admitted_gang_reserves_nodes_at_once_and_wait_survives_eviction(way, wo
     world.now += HOUR
     world.see(workload, *world.aged(0, *world.pods("b")))
     assert world.waited() == (3, True)
-    assert entity_waits_since(world.state, world.state.entity_of(world.pod("b0"))) <= world.now - 3 * HOUR
+    assert entity_wait_start_time(world.state, world.state.entity_of(world.pod("b0"))) <= world.now - 3 * HOUR
 
 
 def test_kueue_admitted_gang_reserves_nodes_before_older_equal_gang():

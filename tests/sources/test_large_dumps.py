@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from ganger.domain.admission.documents import read_documents
 from ganger.domain.errors import GangerError
-from ganger.domain.workloads.trimming.trimmed_objects import decode_whole, to_plain_json
+from ganger.domain.workloads.trimming.trimmed_objects import decode_without_nulls, to_plain_json
 from ganger.sources.reading.files import ReadTally, open_file_source
 from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.sources.saved import limits
@@ -37,7 +37,10 @@ def read(path):
     """The objects in a file, or its error."""
     try:
         with open_file_source(path, "f", ReadTally()) as source:
-            return [(each.place, each.seen.kind, decode_whole(each.seen.object)) for each in source.moments]
+            return [
+                (each.place, each.seen.kind, decode_without_nulls(each.seen.object))
+                for each in source.moments
+            ]
     except GangerError as error:
         return str(error)
 

@@ -74,7 +74,7 @@ class Record(Advising):
         (fork,) = create_forks(self.cluster, self.begin, 1, head=self.cluster.position)
         change(fork.cluster)
         advance_together([fork], until=VIRTUAL_START_US + second * SECOND)
-        groups = (*fork.state.groups.values(), *fork.state.groups_of("CompositePodGroup").values())
+        groups = (*fork.state.groups.values(), *fork.state.groups_of_kind("CompositePodGroup").values())
         return {each.name: each.phase for each in fork.state.pods.values()} | {
             each.name: "exists" for each in groups
         }

@@ -75,7 +75,7 @@ def test_invalid_min_count_raises_error_with_field_path(count):
 
 
 def test_min_count_is_the_minimum_of_the_job():
-    assert BatchJobReader().facts(job({"schedulingPolicy": {"gang": {"minCount": 2}}})).minimum == 2
+    assert BatchJobReader().parse_job(job({"schedulingPolicy": {"gang": {"minCount": 2}}})).minimum == 2
 
 
 @pytest.mark.parametrize("subject", [TRAIN, "Pod/default/train-0"])

@@ -11,11 +11,11 @@ from typing import Annotated, Any
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.kube.quantities import canonical_amount
+from ganger.domain.kube.quantities import canonical_milli_quantity
 from ganger.domain.kube.times import truncate_to_seconds
 
 VERSION_PLACEHOLDER = "{version}"
-"""Stands in the name of a type for the version of the API in which an object is read."""
+"""The placeholder in a Go type's name for the API version of the object that is decoded."""
 
 _LEAST_INT64, _MOST_UINT64 = -(2**63), 2**64 - 1
 
@@ -36,11 +36,11 @@ class TypeFault(msgspec.Struct, frozen=True, kw_only=True):
     fields: tuple[str, ...] = ()
     struct: str = ""
 
-    def nested_in_item(self, key: int | str) -> "TypeFault":
+    def with_item_path_prefix(self, key: int | str) -> "TypeFault":
         """Return this fault as one of the enclosing list or map, at `key`."""
         return replace(self, path=(key, *self.path))
 
-    def nested_in_field(self, name: str, struct: str) -> "TypeFault":
+    def with_field_path_prefix(self, name: str, struct: str) -> "TypeFault":
         """Return this fault as one of the enclosing struct, in the field `name`."""
         path, fields = (name, *self.path), (name, *self.fields)
         return replace(self, path=path, fields=fields, struct=self.struct or struct)
@@ -81,7 +81,7 @@ class GoType(msgspec.Struct, frozen=True):
     struct: type | None = None
 
 
-def list_type_of(item: GoType) -> GoType:
+def go_slice_type(item: GoType) -> GoType:
     name = f"[]{item.name}"
     return GoType(name, partial(_read_list, name, item), struct=item.struct)
 
@@ -93,10 +93,10 @@ def _read_list(name: str, item: GoType, value: object) -> list[Any]:
     try:
         return [given if given.__class__ is exact else read(given) for given in value]
     except WrongTypes as wrong:
-        raise WrongTypes(_item_faults(read, enumerate(value))) from wrong
+        raise WrongTypes(_collect_item_type_faults(read, enumerate(value))) from wrong
 
 
-def map_type_of(item: GoType, name: str | None = None) -> GoType:
+def go_map_type(item: GoType, name: str | None = None) -> GoType:
     """The type of maps from strings to `item`, which may have a `name` of its own."""
     name = name or f"map[string]{item.name}"
     return GoType(name, partial(_read_map, name, item))
@@ -109,18 +109,18 @@ def _read_map(name: str, item: GoType, value: object) -> dict[str, Any]:
     try:
         return {key: given if given.__class__ is exact else read(given) for key, given in value.items()}
     except WrongTypes as wrong:
-        raise WrongTypes(_item_faults(read, value.items())) from wrong
+        raise WrongTypes(_collect_item_type_faults(read, value.items())) from wrong
 
 
-def _item_faults(read: Reader, items: Iterable[tuple[int | str, object]]) -> list[TypeFault]:
-    """The faults of all `items`, given with their keys. Only looked for once there is one, to read fast."""
-    found: list[TypeFault] = []
+def _collect_item_type_faults(read: Reader, items: Iterable[tuple[int | str, object]]) -> list[TypeFault]:
+    """Return the type faults of all `items`. For speed, it runs only after a first fault."""
+    faults: list[TypeFault] = []
     for key, value in items:
         try:
             read(value)
         except WrongTypes as wrong:
-            found += [fault.nested_in_item(key) for fault in wrong.faults]
-    return found
+            faults += [fault.with_item_path_prefix(key) for fault in wrong.faults]
+    return faults
 
 
 def _read_string(value: object) -> str:
@@ -129,7 +129,7 @@ def _read_string(value: object) -> str:
     return value
 
 
-def _read_nullable_string(value: object) -> str:
+def _read_string_null_as_empty(value: object) -> str:
     return "" if value is None else _read_string(value)
 
 
@@ -158,21 +158,21 @@ def _read_quantity(value: object) -> str:
     if isinstance(value, bool) or not isinstance(value, str | int | float | Decimal):
         value = "not a quantity"
     try:
-        return canonical_amount(value.strip() if isinstance(value, str) else Decimal(str(value)))
+        return canonical_milli_quantity(value.strip() if isinstance(value, str) else Decimal(str(value)))
     except ValueError as error:
-        raise _error_with_message(str(error)) from error
+        raise _wrong_types_error(str(error)) from error
 
 
 def _read_time(value: object) -> str:
     if not isinstance(value, str):
-        raise _error_with_message(
+        raise _wrong_types_error(
             f"json: cannot unmarshal {_json_type_name(value)} into Go value of type string"
         )
     try:
         return truncate_to_seconds(value)
     except (ValueError, OverflowError) as error:
         layout = "2006-01-02T15:04:05Z07:00"
-        raise _error_with_message(
+        raise _wrong_types_error(
             f'parsing time "{value}" as "{layout}": cannot parse "{value}" as "2006"'
         ) from error
 
@@ -182,7 +182,7 @@ def _read_int_or_string(value: object) -> int | str:
         return value
     target = "int32" if isinstance(value, Decimal | float) else "string"
     given = _json_type_name(value, of_number=True)
-    raise _error_with_message(f"json: cannot unmarshal {given} into Go value of type {target}")
+    raise _wrong_types_error(f"json: cannot unmarshal {given} into Go value of type {target}")
 
 
 def to_plain_json(value: Any) -> Any:
@@ -198,7 +198,7 @@ def to_plain_json(value: Any) -> Any:
     return value
 
 
-def _error_with_message(text: str) -> WrongTypes:
+def _wrong_types_error(text: str) -> WrongTypes:
     return WrongTypes([TypeFault(value=None, rule=text, text=text)])
 
 
@@ -218,7 +218,7 @@ BUILTIN_GO_TYPES = {
     bool: GoType("bool", _read_bool, exact=bool),
     Any: GoType("interface {}", lambda value: value),
 }
-"""The types of fields that are annotated with a class alone."""
+"""The Go type for each plain Python annotation."""
 
 _QUANTITY = GoType("resource.Quantity", _read_quantity)
 
@@ -227,7 +227,7 @@ Int64 = Annotated[int, GoType("int64", partial(_read_signed_int, 64))]
 Quantity = Annotated[str, _QUANTITY]
 Time = Annotated[str, GoType("v1.Time", _read_time)]
 IntOrString = Annotated[int | str, GoType("intstr.IntOrString", _read_int_or_string)]
-Strings = Annotated[dict[str, str], map_type_of(GoType("string", _read_nullable_string, exact=str))]
-ResourceList = Annotated[dict[str, str], map_type_of(_QUANTITY, "v1.ResourceList")]
+Strings = Annotated[dict[str, str], go_map_type(GoType("string", _read_string_null_as_empty, exact=str))]
+ResourceList = Annotated[dict[str, str], go_map_type(_QUANTITY, "v1.ResourceList")]
 Opaque = Annotated[Any, GoType("interface {}", to_plain_json)]
 """A value that is stored unchecked, as plain JSON data."""

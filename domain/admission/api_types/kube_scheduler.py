@@ -86,7 +86,7 @@ class KubeSchedulerConfiguration(Struct):
 
 
 class Args(Struct):
-    """The arguments of a plugin; `kind` is its name and `Args`."""
+    """The base of a plugin's arguments; `kind` is the plugin's name followed by `Args`."""
 
     api_version: str | None = None
     kind: str | None = None

@@ -130,7 +130,7 @@ def meta_update_faults(meta: ObjectMeta, old: ObjectMeta) -> list[FieldError]:
     return errors + _common_metadata_faults(meta)
 
 
-def selector_faults(path: str, selector: LabelSelector | None) -> list[FieldError]:
+def label_selector_faults(path: str, selector: LabelSelector | None) -> list[FieldError]:
     if selector is None:
         return []
     found = names.labels_faults(f"{path}.matchLabels", selector.match_labels)
@@ -139,8 +139,8 @@ def selector_faults(path: str, selector: LabelSelector | None) -> list[FieldErro
     return found
 
 
-def operator_faults(path: str, operator: str, values: list[str]) -> list[FieldError]:
-    """The errors in the operator of a requirement, for those that label and node selectors both have."""
+def selector_operator_faults(path: str, operator: str, values: list[str]) -> list[FieldError]:
+    """Validate the operators that label and node selectors share: In, NotIn, Exists, DoesNotExist."""
     if operator in ("In", "NotIn"):
         text = "must be specified when `operator` is 'In' or 'NotIn'"
         return [] if values else [faults.required(f"{path}.values", text)]
@@ -152,18 +152,18 @@ def operator_faults(path: str, operator: str, values: list[str]) -> list[FieldEr
 
 def _label_requirement_faults(path: str, requirement: LabelSelectorRequirement) -> list[FieldError]:
     key, values = requirement.key or "", requirement.values or []
-    found = operator_faults(path, requirement.operator or "", values)
-    found += [faults.invalid(f"{path}.key", key, text) for text in names.qualified_errors(key)]
+    errors = selector_operator_faults(path, requirement.operator or "", values)
+    errors += [faults.invalid(f"{path}.key", key, text) for text in names.qualified_name_errors(key)]
     for index, value in enumerate(values):
-        found += [
+        errors += [
             faults.invalid(f"{path}.values[{index}]", value, text) for text in names.label_value_errors(value)
         ]
-    return found
+    return errors
 
 
 def _common_metadata_faults(meta: ObjectMeta) -> list[FieldError]:
-    found = names.labels_faults("metadata.labels", meta.labels)
-    found += names.annotations_faults("metadata.annotations", meta.annotations)
+    errors = names.labels_faults("metadata.labels", meta.labels)
+    errors += names.annotations_faults("metadata.annotations", meta.annotations)
     for index, owner in enumerate(meta.owner_references or ()):
         for field, value in (
             ("apiVersion", owner.api_version),
@@ -173,17 +173,17 @@ def _common_metadata_faults(meta: ObjectMeta) -> list[FieldError]:
         ):
             if not value:
                 path = f"metadata.ownerReferences[{index}].{field}"
-                found.append(faults.invalid(path, "", "must not be empty"))
+                errors.append(faults.invalid(path, "", "must not be empty"))
     for finalizer in meta.finalizers or ():
-        found += [
+        errors += [
             faults.invalid("metadata.finalizers", finalizer, text)
             for text in _finalizer_name_errors(finalizer)
         ]
-    return found
+    return errors
 
 
 def _finalizer_name_errors(name: str) -> tuple[str, ...]:
-    wrong = names.qualified_errors(name)
+    wrong = names.qualified_name_errors(name)
     if not wrong and "/" not in name and name not in _STANDARD_FINALIZERS:
         return ("name is neither a standard finalizer name nor is it fully qualified",)
     return wrong

@@ -40,29 +40,29 @@ _TYPED_STRUCTS: Final = (PodSpec, Container, ResourceRequirements, VolumeMount)
 _TYPO_CUTOFF: Final = 0.88
 
 
-def unknown_opaque_fields(struct: Struct) -> Iterator[str]:
+def misspelt_untyped_field_paths(struct: Struct) -> Iterator[str]:
     """Yield the paths of misplaced or misspelt fields in the untyped parts of each Pod spec."""
     if isinstance(struct, PodSpec):
-        yield from _unknown_fields_in_spec(struct)
+        yield from _misspelt_paths_in_pod_spec(struct)
         return
     for field in fields_of(type(struct)).values():
         if isinstance(inner := getattr(struct, field.name), Struct):
-            yield from (f"{field.alias}.{path}" for path in unknown_opaque_fields(inner))
+            yield from (f"{field.alias}.{path}" for path in misspelt_untyped_field_paths(inner))
 
 
-def _unknown_fields_in_spec(spec: PodSpec) -> Iterator[str]:
+def _misspelt_paths_in_pod_spec(spec: PodSpec) -> Iterator[str]:
     elsewhere = {field.alias for struct in _TYPED_STRUCTS for field in fields_of(struct).values()}
     elsewhere |= {
         name for parts in (_POD_PARTS, _CONTAINER_PARTS) for each in parts.values() for name in each.split()
     }
-    given = spec.dump()
-    parents = [("", given, _POD_PARTS)]
+    dumped = spec.dump()
+    parents = [("", dumped, _POD_PARTS)]
     for field, parts in (
         ("containers", _CONTAINER_PARTS),
         ("initContainers", _CONTAINER_PARTS),
         ("volumes", _VOLUME_PARTS),
     ):
-        parents += [(f"{field}[{index}].", each, parts) for index, each in enumerate(given.get(field, ()))]
+        parents += [(f"{field}[{index}].", each, parts) for index, each in enumerate(dumped.get(field, ()))]
     for path, parent, parts in parents:
         for part, names in parts.items():
             known = names.split()

@@ -1,4 +1,4 @@
-"""Kubernetes' Go structs as classes, which plain JSON data is read as.
+"""Python classes that mirror Kubernetes' Go structs, and the decoding of JSON data into them.
 
 A class is named after its Go struct and knows every field of it, so that what it does not know
 is an unknown field: preserved, since the log stores what a user wrote, and warned about. JSON null is
@@ -29,8 +29,8 @@ from ganger.domain.admission.api_types.go_types import (
     Reader,
     TypeFault,
     WrongTypes,
-    list_type_of,
-    map_type_of,
+    go_map_type,
+    go_slice_type,
     to_plain_json,
 )
 from ganger.domain.errors import BadRequest
@@ -95,7 +95,7 @@ class Struct:
             try:
                 values[name] = item if item is None or item.__class__ is exact else read(item)
             except WrongTypes as wrong:
-                faults += [fault.nested_in_field(alias, cls.__name__) for fault in wrong.faults]
+                faults += [fault.with_field_path_prefix(alias, cls.__name__) for fault in wrong.faults]
         if faults:
             raise WrongTypes(faults)
         struct._unknown = unknown
@@ -114,7 +114,7 @@ class Struct:
         return complete
 
     def __eq__(self, other: object) -> bool:
-        return type(self) is type(other) and _assigned_fields(self) == _assigned_fields(other)
+        return type(self) is type(other) and _set_and_unknown_fields(self) == _set_and_unknown_fields(other)
 
     __hash__ = None  # type: ignore[assignment]  # its fields change
 
@@ -173,7 +173,7 @@ def json_field_name(name: str) -> str:
     return first + "".join(_INITIALISMS.get(word) or word.capitalize() for word in words)
 
 
-def unknown_fields(struct: Struct) -> list[str]:
+def unknown_field_paths(struct: Struct) -> list[str]:
     """The paths of the fields in `struct` that Kubernetes does not know, in no certain order."""
     paths = list(struct._unknown)
     values = struct.__dict__
@@ -183,27 +183,27 @@ def unknown_fields(struct: Struct) -> list[str]:
             continue
         if isinstance(value, list):
             for index, item in enumerate(value):
-                paths += [f"{alias}[{index}].{inner}" for inner in unknown_fields(item)]
+                paths += [f"{alias}[{index}].{inner}" for inner in unknown_field_paths(item)]
         else:
-            paths += [f"{alias}.{inner}" for inner in unknown_fields(value)]
+            paths += [f"{alias}.{inner}" for inner in unknown_field_paths(value)]
     return paths
 
 
-def to_error_value(value: Any) -> Any:
-    """`value` as plain data for an error: the known fields of structs, in order, without empty lists."""
+def plain_value_for_error(value: Any) -> Any:
+    """Convert `value` to plain data for an error message, without unknown fields and empty lists."""
     if isinstance(value, Struct):
         given = ((field.alias, getattr(value, field.name)) for field in fields_of(type(value)).values())
-        return {alias: to_error_value(item) for alias, item in given if item not in (None, [])}
+        return {alias: plain_value_for_error(item) for alias, item in given if item not in (None, [])}
     if isinstance(value, dict):
-        return {key: to_error_value(item) for key, item in sorted(value.items())}
-    return [to_error_value(item) for item in value] if isinstance(value, list) else value
+        return {key: plain_value_for_error(item) for key, item in sorted(value.items())}
+    return [plain_value_for_error(item) for item in value] if isinstance(value, list) else value
 
 
 M = TypeVar("M", bound=Struct)
 
 
 def decode(struct: type[M], kind: Kind, version: str, manifest: Mapping[str, Any]) -> M:
-    """`manifest` as a `struct`. Raises BadRequest, with Kubernetes' text, where a type is wrong."""
+    """Decode `manifest` into `struct`. Raises BadRequest, with Kubernetes' text, for a wrong type."""
     try:
         return struct.read(manifest)
     except WrongTypes as wrong:
@@ -214,8 +214,7 @@ def decode(struct: type[M], kind: Kind, version: str, manifest: Mapping[str, Any
         ) from wrong
 
 
-def _assigned_fields(struct: Struct) -> tuple[dict[str, Any], Mapping[str, Any]]:
-    """The fields of `struct` that are set, and the unknown ones."""
+def _set_and_unknown_fields(struct: Struct) -> tuple[dict[str, Any], Mapping[str, Any]]:
     return {name: value for name, value in struct.__dict__.items() if value is not None}, struct._unknown
 
 
@@ -230,7 +229,6 @@ def _dump_value(value: Any) -> Any:
 
 
 def _go_type_of(annotation: Any) -> GoType:
-    """Return the Go type for a field's or an item's type annotation."""
     origin, arguments = get_origin(annotation), get_args(annotation)
     if origin is Annotated:
         marked: GoType = arguments[1]
@@ -239,9 +237,9 @@ def _go_type_of(annotation: Any) -> GoType:
         (present,) = (each for each in arguments if each is not NoneType)
         return _go_type_of(present)
     if origin is list:
-        return list_type_of(_go_type_of(arguments[0]))
+        return go_slice_type(_go_type_of(arguments[0]))
     if origin is dict:
-        return map_type_of(_go_type_of(arguments[1]))
+        return go_map_type(_go_type_of(arguments[1]))
     if annotation in BUILTIN_GO_TYPES:
         return BUILTIN_GO_TYPES[annotation]
     assert issubclass(annotation, Struct), f"{annotation} is no type of a field"

@@ -5,12 +5,12 @@ from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
 from typing import TypeAlias, TypeVar
 
 from ganger.domain.admission import faults, names
-from ganger.domain.admission.api_types.structs import Struct, json_field_name, to_error_value
+from ganger.domain.admission.api_types.structs import Struct, json_field_name, plain_value_for_error
 from ganger.domain.errors import FieldError
 
 Faults: TypeAlias = Iterable[FieldError]
 NameForm: TypeAlias = Callable[[str], Iterable[str]]
-"""One of the checks in `names`."""
+"""A validator from `names`: it returns the error messages for a name."""
 
 _Item = TypeVar("_Item")
 _LONGEST_DRIVER = 63
@@ -59,7 +59,7 @@ def max_items_faults(path: str, items: Sized | None, limit: int) -> Faults:
 
 
 def duplicate_faults(path: str, keys: Sequence[str | None] | None, field: str = "") -> Faults:
-    """The errors for items of the list at `path` with the key of an earlier one. `field` ends their paths."""
+    """Yield an error for each key that repeats an earlier one. `field` is appended to its path."""
     seen: set[str | None] = set()
     for at, key in items_with_paths(path, keys):
         if key and key in seen:
@@ -68,7 +68,7 @@ def duplicate_faults(path: str, keys: Sequence[str | None] | None, field: str = 
 
 
 def immutable_faults(path: str, new: object, old: object) -> Faults:
-    if (shown := to_error_value(new)) != to_error_value(old):
+    if (shown := plain_value_for_error(new)) != plain_value_for_error(old):
         yield faults.invalid(path, shown, faults.MUST_BE_IMMUTABLE)
 
 
@@ -99,7 +99,7 @@ def attribute_name_faults(path: str, name: str) -> Faults:
         yield faults.invalid(path, identifier, _NOT_AN_IDENTIFIER)
 
 
-def qualified_attribute_faults(path: str, name: str) -> Faults:
+def qualified_attribute_name_faults(path: str, name: str) -> Faults:
     yield from attribute_name_faults(path, name)
     if "/" not in name:
         yield faults.invalid(

@@ -4,7 +4,7 @@ Source: Kubernetes 1.37, pkg/apis/storage/validation.
 """
 
 from ganger.domain.admission import faults, names
-from ganger.domain.admission.api_types.meta import selector_faults
+from ganger.domain.admission.api_types.meta import label_selector_faults
 from ganger.domain.admission.api_types.storage import (
     CSIDriver,
     CSIDriverSpec,
@@ -78,8 +78,8 @@ def driver_update_faults(driver: CSIDriver, old: CSIDriver) -> Faults:
     )
 
 
-def capacity_faults(capacity: CSIStorageCapacity) -> Faults:
-    yield from selector_faults("nodeTopology", capacity.node_topology)
+def storage_capacity_faults(capacity: CSIStorageCapacity) -> Faults:
+    yield from label_selector_faults("nodeTopology", capacity.node_topology)
     yield from optional_name_faults(
         "storageClassName", capacity.storage_class_name or "", names.subdomain_errors
     )
@@ -87,14 +87,14 @@ def capacity_faults(capacity: CSIStorageCapacity) -> Faults:
         yield faults.below_minimum("capacity", capacity.capacity, 0)
 
 
-def capacity_update_faults(new: CSIStorageCapacity, old: CSIStorageCapacity) -> Faults:
+def storage_capacity_update_faults(new: CSIStorageCapacity, old: CSIStorageCapacity) -> Faults:
     yield from immutable_faults("nodeTopology", new.node_topology, old.node_topology)
     yield from immutable_faults("storageClassName", new.storage_class_name, old.storage_class_name)
 
 
-def attachment_faults(made: VolumeAttachment) -> Faults:
+def attachment_faults(attachment: VolumeAttachment) -> Faults:
     return missing_field_faults(
-        "spec", made.spec or VolumeAttachmentSpec(), "attacher", "source", "node_name"
+        "spec", attachment.spec or VolumeAttachmentSpec(), "attacher", "source", "node_name"
     )
 
 

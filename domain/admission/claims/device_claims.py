@@ -17,7 +17,7 @@ from ganger.domain.admission.api_types.resource import (
     ResourceClaimStatus,
     ResourceClaimTemplate,
 )
-from ganger.domain.admission.api_types.structs import to_error_value
+from ganger.domain.admission.api_types.structs import plain_value_for_error
 from ganger.domain.admission.claims.checks import (
     Faults,
     duplicate_faults,
@@ -26,7 +26,7 @@ from ganger.domain.admission.claims.checks import (
     max_items_faults,
     missing_field_faults,
     optional_name_faults,
-    qualified_attribute_faults,
+    qualified_attribute_name_faults,
     required_name_faults,
 )
 from ganger.domain.admission.claims.device_classes import (
@@ -68,7 +68,7 @@ def admin_access_faults(others: OtherObjects, claim: _Claim) -> Faults:
 
 
 def claim_faults(claim: ResourceClaim) -> Faults:
-    yield from _devices_faults("spec.devices", _device_claim_of(claim))
+    yield from _device_claim_faults("spec.devices", _device_claim_of(claim))
     if claim.status is not None:
         yield from _status_faults(claim.status)
 
@@ -77,11 +77,15 @@ def template_faults(template: ResourceClaimTemplate) -> Faults:
     if template.spec is not None and (metadata := template.spec.metadata) is not None:
         yield from names.annotations_faults("spec.metadata.annotations", metadata.annotations)
         yield from names.labels_faults("spec.metadata.labels", metadata.labels)
-    yield from _devices_faults("spec.spec.devices", _device_claim_of(template))
+    yield from _device_claim_faults("spec.spec.devices", _device_claim_of(template))
 
 
 def update_faults(claim: _Claim, old: _Claim) -> Faults:
-    return () if to_error_value(claim.spec) == to_error_value(old.spec) else [faults.immutable("spec")]
+    return (
+        ()
+        if plain_value_for_error(claim.spec) == plain_value_for_error(old.spec)
+        else [faults.immutable("spec")]
+    )
 
 
 def _device_claim_of(claim: _Claim) -> DeviceClaim:
@@ -97,7 +101,7 @@ def _set_request_defaults(request: ExactDeviceRequest | DeviceSubRequest) -> Non
         toleration.operator = toleration.operator or "Equal"
 
 
-def _devices_faults(path: str, devices: DeviceClaim) -> Faults:
+def _device_claim_faults(path: str, devices: DeviceClaim) -> Faults:
     for field in ("requests", "constraints", "config"):
         yield from max_items_faults(f"{path}.{field}", getattr(devices, field), MAX_ITEMS)
     yield from _request_name_faults(f"{path}.requests", devices.requests or ())
@@ -121,7 +125,7 @@ def _request_name_faults(path: str, requests: Sequence[DeviceRequest | DeviceSub
     for at, request in items_with_paths(path, requests):
         yield from optional_name_faults(f"{at}.name", request.name or "", names.dns_label_errors)
         if request.name in seen:
-            yield faults.duplicate(at, to_error_value(request))
+            yield faults.duplicate(at, plain_value_for_error(request))
         seen.add(request.name)
 
 
@@ -158,21 +162,21 @@ def _exact_request_faults(path: str, request: ExactDeviceRequest | DeviceSubRequ
 
 
 def _request_reference_faults(
-    path: str, named: Sequence[str] | None, known: Collection[str | None]
+    path: str, named: Sequence[str] | None, request_names: Collection[str | None]
 ) -> Faults:
     yield from (
         faults.invalid(at, name, _NO_SUCH_REQUEST)
         for at, name in items_with_paths(path, named)
-        if name not in known
+        if name not in request_names
     )
     yield from duplicate_faults(path, named)
 
 
 def _constraint_faults(path: str, constraint: DeviceConstraint) -> Faults:
     if constraint.match_attribute is not None:
-        return qualified_attribute_faults(f"{path}.matchAttribute", constraint.match_attribute)
+        return qualified_attribute_name_faults(f"{path}.matchAttribute", constraint.match_attribute)
     if constraint.distinct_attribute is not None:
-        return qualified_attribute_faults(f"{path}.distinctAttribute", constraint.distinct_attribute)
+        return qualified_attribute_name_faults(f"{path}.distinctAttribute", constraint.distinct_attribute)
     return [faults.required(path, 'exactly one of "matchAttribute" or "distinctAttribute" is required')]
 
 

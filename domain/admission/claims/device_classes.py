@@ -33,7 +33,7 @@ def device_class_faults(device_class: DeviceClass) -> Faults:
     for at, config in items_with_paths("spec.config", spec.config):
         yield from opaque_config_faults(f"{at}.opaque", config.opaque)
     name = spec.extended_resource_name
-    if name is not None and (is_native_resource(name) or names.qualified_errors(name)):
+    if name is not None and (is_native_resource(name) or names.qualified_name_errors(name)):
         yield faults.invalid("spec.extendedResourceName", name, "must be a valid extended resource name")
 
 

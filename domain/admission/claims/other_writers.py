@@ -17,10 +17,10 @@ _CONTROLLER_PREFIXES = (
 
 
 class OtherObjects(Protocol):
-    """The objects of a cluster."""
+    """Read access to the stored objects of a cluster, for rules that depend on other objects."""
 
     def get(self, kind: str, key: str) -> Mapping[str, Any] | None:
-        """The object as stored, with its node and deletion."""
+        """Return the stored manifest, including its current node and deletion fields."""
 
     def keys_of(self, kind: str) -> Iterable[str]:
         """The keys of all objects of a kind."""
@@ -28,11 +28,13 @@ class OtherObjects(Protocol):
 
 def preserve_controller_metadata(new: Object, old: Object) -> None:
     """Copy the annotations and finalizers that controllers gave `old`, as `kubectl apply` does."""
-    given, had = new.meta, old.meta
-    kept = {
-        key: text for key, text in (had.annotations or {}).items() if key.startswith(_CONTROLLER_PREFIXES)
+    metadata, old_metadata = new.meta, old.meta
+    annotations = {
+        key: text
+        for key, text in (old_metadata.annotations or {}).items()
+        if key.startswith(_CONTROLLER_PREFIXES)
     }
-    if kept:
-        given.annotations = kept | (given.annotations or {})
-    finalizers = [name for name in had.finalizers or () if name.startswith(_CONTROLLER_PREFIXES)]
-    given.finalizers = list(dict.fromkeys([*(given.finalizers or ()), *finalizers])) or None
+    if annotations:
+        metadata.annotations = annotations | (metadata.annotations or {})
+    finalizers = [name for name in old_metadata.finalizers or () if name.startswith(_CONTROLLER_PREFIXES)]
+    metadata.finalizers = list(dict.fromkeys([*(metadata.finalizers or ()), *finalizers])) or None

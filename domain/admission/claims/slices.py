@@ -21,7 +21,7 @@ from ganger.domain.admission.api_types.resource import (
     ResourceSlice,
     ResourceSliceSpec,
 )
-from ganger.domain.admission.api_types.structs import json_field_name, to_error_value
+from ganger.domain.admission.api_types.structs import json_field_name, plain_value_for_error
 from ganger.domain.admission.claims.checks import (
     Faults,
     attribute_name_faults,
@@ -100,18 +100,18 @@ def _node_selection_faults(path: str, owner: ResourceSliceSpec | Device, fields:
         yield from node_selector_faults(f"{path}.nodeSelector", owner.node_selector)
         if len(terms := owner.node_selector.node_selector_terms or []) > 1:
             at = f"{path}.nodeSelector.nodeSelectorTerms"
-            yield faults.invalid(at, to_error_value(terms), "must have exactly one node selector term")
-    given = [field for field in fields if getattr(owner, field)]
-    if len(given) == 1:
+            yield faults.invalid(at, plain_value_for_error(terms), "must have exactly one node selector term")
+    set_fields = [field for field in fields if getattr(owner, field)]
+    if len(set_fields) == 1:
         return
     rule = (
         _NODES_OF_DEVICE
         if isinstance(owner, Device)
         else f"exactly one of {_quote_field_names(fields)} is required"
     )
-    if given:
+    if set_fields:
         tail = "" if isinstance(owner, Device) else ", but multiple fields are set"
-        yield faults.invalid(path, f"{{{_quote_field_names(given)}}}", rule + tail)
+        yield faults.invalid(path, f"{{{_quote_field_names(set_fields)}}}", rule + tail)
     else:
         yield faults.required(path, rule)
 
@@ -158,18 +158,18 @@ def _attribute_and_capacity_faults(path: str, device: Device) -> Faults:
 
 
 def _attribute_faults(path: str, attribute: DeviceAttribute) -> Faults:
-    given = attribute.dump(unknown=False)
-    for field, value in given.items():
+    values = attribute.dump(unknown=False)
+    for field, value in values.items():
         if isinstance(value, str) and len(value.encode()) > _LONGEST_VALUE:
             yield faults.too_long(f"{path}.{field}", _LONGEST_VALUE)
         elif field == "version" and not _is_semver(value):
             yield faults.invalid(
                 f"{path}.version", value, "must be a string compatible with semver.org spec 2.0.0"
             )
-    if not given:
+    if not values:
         yield faults.required(path, "exactly one value must be specified")
-    elif len(given) > 1:
-        yield faults.invalid(path, given, "exactly one value must be specified")
+    elif len(values) > 1:
+        yield faults.invalid(path, values, "exactly one value must be specified")
 
 
 def _is_semver(text: str) -> bool:
@@ -215,14 +215,14 @@ def taint_rule_faults(rule: DeviceTaintRule) -> Faults:
 
 
 def _device_taint_faults(path: str, taint: DeviceTaint) -> Faults:
-    yield from required_name_faults(f"{path}.key", taint.key, names.qualified_errors)
+    yield from required_name_faults(f"{path}.key", taint.key, names.qualified_name_errors)
     yield from optional_name_faults(f"{path}.value", taint.value, names.label_value_errors)
     yield from missing_field_faults(path, taint, "effect")
     yield from enum_faults(f"{path}.effect", taint.effect or None, _EFFECTS)
 
 
 def device_toleration_faults(path: str, toleration: DeviceToleration) -> Faults:
-    yield from optional_name_faults(f"{path}.key", toleration.key or None, names.qualified_errors)
+    yield from optional_name_faults(f"{path}.key", toleration.key or None, names.qualified_name_errors)
     yield from enum_faults(f"{path}.operator", toleration.operator, ("Equal", "Exists"))
     if toleration.operator == "Exists" and toleration.value:
         yield faults.invalid(f"{path}.value", toleration.value, "must be empty for operator `Exists`")

@@ -17,21 +17,21 @@ from ganger.domain.admission.claims.checks import (
 )
 
 
-def set_defaults(made: StorageClass) -> None:
-    made.reclaim_policy = made.reclaim_policy or "Delete"
-    if made.volume_binding_mode is None:
-        made.volume_binding_mode = "Immediate"
+def set_defaults(storage_class: StorageClass) -> None:
+    storage_class.reclaim_policy = storage_class.reclaim_policy or "Delete"
+    if storage_class.volume_binding_mode is None:
+        storage_class.volume_binding_mode = "Immediate"
 
 
-def storage_class_faults(made: StorageClass) -> Faults:
+def storage_class_faults(storage_class: StorageClass) -> Faults:
     yield from required_name_faults(
-        "provisioner", made.provisioner, lambda text: names.qualified_errors(text.lower())
+        "provisioner", storage_class.provisioner, lambda text: names.qualified_name_errors(text.lower())
     )
-    yield from enum_faults("reclaimPolicy", made.reclaim_policy, ("Delete", "Retain"))
+    yield from enum_faults("reclaimPolicy", storage_class.reclaim_policy, ("Delete", "Retain"))
     yield from enum_faults(
-        "volumeBindingMode", made.volume_binding_mode, ("Immediate", "WaitForFirstConsumer")
+        "volumeBindingMode", storage_class.volume_binding_mode, ("Immediate", "WaitForFirstConsumer")
     )
-    for at, term in items_with_paths("allowedTopologies", made.allowed_topologies):
+    for at, term in items_with_paths("allowedTopologies", storage_class.allowed_topologies):
         yield from _topology_term_faults(f"{at}.matchLabelExpressions", term)
 
 
@@ -45,5 +45,5 @@ def _topology_term_faults(path: str, term: TopologySelectorTerm) -> Faults:
     for at, requirement in items_with_paths(path, term.match_label_expressions):
         yield from missing_field_faults(at, requirement, "values")
         yield from duplicate_faults(f"{at}.values", requirement.values)
-        yield from optional_name_faults(f"{at}.key", requirement.key or "", names.qualified_errors)
+        yield from optional_name_faults(f"{at}.key", requirement.key or "", names.qualified_name_errors)
     yield from duplicate_faults(path, [each.key for each in term.match_label_expressions or ()], ".key")

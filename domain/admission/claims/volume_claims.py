@@ -8,9 +8,9 @@ from typing import Any
 
 from ganger.domain.admission import faults, names
 from ganger.domain.admission.api_types.core import PersistentVolumeClaimSpec
-from ganger.domain.admission.api_types.meta import selector_faults
+from ganger.domain.admission.api_types.meta import label_selector_faults
 from ganger.domain.admission.api_types.storage import PersistentVolumeClaim, PersistentVolumeClaimStatus
-from ganger.domain.admission.api_types.structs import to_error_value
+from ganger.domain.admission.api_types.structs import plain_value_for_error
 from ganger.domain.admission.claims.checks import Faults, enum_faults, optional_name_faults
 from ganger.domain.admission.claims.other_writers import OtherObjects, preserve_controller_metadata
 from ganger.domain.kube.kinds import STORAGE_CLASS
@@ -27,21 +27,21 @@ _IMMUTABLE_SPEC_MESSAGE = (
 
 
 def set_defaults(claim: PersistentVolumeClaim) -> None:
-    if _ensured_spec(claim).volume_mode is None:
-        _ensured_spec(claim).volume_mode = "Filesystem"
+    if _get_or_create_spec(claim).volume_mode is None:
+        _get_or_create_spec(claim).volume_mode = "Filesystem"
     claim.status = claim.status or PersistentVolumeClaimStatus()
     claim.status.phase = claim.status.phase or "Pending"
 
 
 def set_default_class(others: OtherObjects, claim: PersistentVolumeClaim) -> Faults:
-    if _ensured_spec(claim).storage_class_name is None and CLASS_ANNOTATION not in (
+    if _get_or_create_spec(claim).storage_class_name is None and CLASS_ANNOTATION not in (
         claim.meta.annotations or {}
     ):
-        _ensured_spec(claim).storage_class_name = default_storage_class(others)
+        _get_or_create_spec(claim).storage_class_name = default_storage_class_name(others)
     return ()
 
 
-def default_storage_class(others: OtherObjects) -> str | None:
+def default_storage_class_name(others: OtherObjects) -> str | None:
     """The name of the newest default class; of equally old ones, the first by name."""
     classes = (others.get(STORAGE_CLASS.name, key) for key in sorted(others.keys_of(STORAGE_CLASS.name)))
     defaults = [each["metadata"] for each in classes if each is not None and is_default_class(each)]
@@ -52,21 +52,21 @@ def default_storage_class(others: OtherObjects) -> str | None:
 def preserve_binding(claim: PersistentVolumeClaim, old: PersistentVolumeClaim) -> None:
     """Copy the volume and the storage class from `old`, if `claim` leaves them out."""
     preserve_controller_metadata(claim, old)
-    spec, before = _ensured_spec(claim), _ensured_spec(old)
+    spec, before = _get_or_create_spec(claim), _get_or_create_spec(old)
     spec.volume_name = spec.volume_name or before.volume_name
     if spec.storage_class_name is None:
         spec.storage_class_name = before.storage_class_name
 
 
 def claim_faults(claim: PersistentVolumeClaim) -> Faults:
-    return claim_spec_faults("spec", _ensured_spec(claim))
+    return claim_spec_faults("spec", _get_or_create_spec(claim))
 
 
 def claim_spec_faults(path: str, spec: PersistentVolumeClaimSpec) -> Faults:
     """The errors in the spec of a claim, or of the template of an ephemeral volume."""
     if not spec.access_modes:
         yield faults.required(f"{path}.accessModes", "at least 1 access mode is required")
-    yield from selector_faults(f"{path}.selector", spec.selector)
+    yield from label_selector_faults(f"{path}.selector", spec.selector)
     yield from access_mode_faults(f"{path}.accessModes", spec.access_modes or ())
     if (size := _storage_request(spec)) is None:
         yield faults.required(f"{path}.resources[storage]")
@@ -87,9 +87,11 @@ def access_mode_faults(path: str, modes: Sequence[str]) -> Faults:
 
 def update_faults(claim: PersistentVolumeClaim, old: PersistentVolumeClaim) -> Faults:
     """Validate an update: volume and class can be set once, and a bound claim can be resized."""
-    if _immutable_fields(_ensured_spec(claim), old) != _immutable_fields(_ensured_spec(old), old):
+    if _immutable_spec_values(_get_or_create_spec(claim), old) != _immutable_spec_values(
+        _get_or_create_spec(old), old
+    ):
         yield faults.forbidden("spec", _IMMUTABLE_SPEC_MESSAGE)
-    size, before = (parse_quantity(_storage_request(_ensured_spec(each)) or 0) for each in (claim, old))
+    size, before = (parse_quantity(_storage_request(_get_or_create_spec(each)) or 0) for each in (claim, old))
     capacity = (old.status.capacity if old.status else None) or {}
     if size < before and size <= parse_quantity(capacity.get("storage", 0)):
         yield faults.forbidden(
@@ -97,22 +99,22 @@ def update_faults(claim: PersistentVolumeClaim, old: PersistentVolumeClaim) -> F
         )
 
 
-def _immutable_fields(spec: PersistentVolumeClaimSpec, old: PersistentVolumeClaim) -> dict[str, Any]:
+def _immutable_spec_values(spec: PersistentVolumeClaimSpec, old: PersistentVolumeClaim) -> dict[str, Any]:
     """The part of `spec` that no update of `old` may change."""
     bound = old.status is not None and old.status.phase == "Bound"
     free = {
-        "volumeName": not _ensured_spec(old).volume_name,
-        "storageClassName": _ensured_spec(old).storage_class_name is None,
+        "volumeName": not _get_or_create_spec(old).volume_name,
+        "storageClassName": _get_or_create_spec(old).storage_class_name is None,
         "resources": bound,
         "volumeAttributesClassName": bound,
     }
-    return {field: value for field, value in to_error_value(spec).items() if not free.get(field)}
+    return {field: value for field, value in plain_value_for_error(spec).items() if not free.get(field)}
 
 
 def _storage_request(spec: PersistentVolumeClaimSpec) -> str | None:
     return None if spec.resources is None else (spec.resources.requests or {}).get("storage")
 
 
-def _ensured_spec(claim: PersistentVolumeClaim) -> PersistentVolumeClaimSpec:
+def _get_or_create_spec(claim: PersistentVolumeClaim) -> PersistentVolumeClaimSpec:
     claim.spec = claim.spec or PersistentVolumeClaimSpec()
     return claim.spec

@@ -15,7 +15,7 @@ from ganger.domain.admission.api_types.storage import (
     PersistentVolumeSpec,
     PersistentVolumeStatus,
 )
-from ganger.domain.admission.api_types.structs import fields_of, json_field_name, to_error_value
+from ganger.domain.admission.api_types.structs import fields_of, json_field_name, plain_value_for_error
 from ganger.domain.admission.claims.checks import (
     Faults,
     driver_name_faults,
@@ -42,7 +42,7 @@ _REQUIRED_SOURCE_FIELDS = {
 
 
 def set_defaults(volume: PersistentVolume) -> None:
-    spec = _ensured_spec(volume)
+    spec = _get_or_create_spec(volume)
     spec.persistent_volume_reclaim_policy = spec.persistent_volume_reclaim_policy or "Retain"
     if spec.volume_mode is None:
         spec.volume_mode = "Filesystem"
@@ -50,16 +50,16 @@ def set_defaults(volume: PersistentVolume) -> None:
     volume.status.phase = volume.status.phase or "Pending"
 
 
-def preserve_binding(volume: PersistentVolume, old: PersistentVolume) -> None:
+def preserve_claim_ref(volume: PersistentVolume, old: PersistentVolume) -> None:
     """Copy the claim that `old` is bound to, unless `volume` names another one."""
     preserve_controller_metadata(volume, old)
-    given, had = _ensured_spec(volume).claim_ref, _ensured_spec(old).claim_ref
+    given, had = _get_or_create_spec(volume).claim_ref, _get_or_create_spec(old).claim_ref
     if had is not None and (given is None or given.dump().items() <= had.dump().items()):
-        _ensured_spec(volume).claim_ref = had
+        _get_or_create_spec(volume).claim_ref = had
 
 
 def volume_faults(volume: PersistentVolume) -> Faults:
-    spec = _ensured_spec(volume)
+    spec = _get_or_create_spec(volume)
     yield from missing_field_faults("spec", spec, "access_modes")
     yield from access_mode_faults("spec.accessModes", spec.access_modes or ())
     yield from _capacity_faults(spec.capacity or {})
@@ -68,7 +68,7 @@ def volume_faults(volume: PersistentVolume) -> Faults:
     )
     yield from _affinity_faults(spec)
     sources = volume_sources_of(spec, PersistentVolumeSource)
-    yield from source_faults("spec", sources)
+    yield from volume_source_faults("spec", sources)
     if not sources:
         yield faults.required("spec", "must specify a volume type")
     if spec.csi is not None:
@@ -80,7 +80,7 @@ def volume_faults(volume: PersistentVolume) -> Faults:
 
 
 def update_faults(volume: PersistentVolume, old: PersistentVolume) -> Faults:
-    spec, before = _ensured_spec(volume), _ensured_spec(old)
+    spec, before = _get_or_create_spec(volume), _get_or_create_spec(old)
     if volume_sources_of(spec, PersistentVolumeSource) != volume_sources_of(before, PersistentVolumeSource):
         path = "spec.persistentvolumesource"
         yield faults.forbidden(path, f"{path} is immutable after creation")
@@ -93,7 +93,7 @@ def _capacity_faults(capacity: Mapping[str, str]) -> Faults:
     if not capacity:
         yield faults.required("spec.capacity")
     if list(capacity) != ["storage"]:
-        yield faults.not_supported("spec.capacity", to_error_value(capacity) or None, ["storage"])
+        yield faults.not_supported("spec.capacity", plain_value_for_error(capacity) or None, ["storage"])
     for name, amount in sorted(capacity.items()):
         if parse_quantity(amount) <= 0:
             yield faults.invalid(f"spec.capacity[{name}]", amount, "must be greater than zero")
@@ -109,7 +109,7 @@ def _affinity_faults(spec: PersistentVolumeSpec) -> Faults:
         yield from node_selector_faults("spec.nodeAffinity.required", spec.node_affinity.required)
 
 
-def _ensured_spec(volume: PersistentVolume) -> PersistentVolumeSpec:
+def _get_or_create_spec(volume: PersistentVolume) -> PersistentVolumeSpec:
     volume.spec = volume.spec or PersistentVolumeSpec()
     return volume.spec
 
@@ -118,11 +118,11 @@ def _ensured_spec(volume: PersistentVolume) -> PersistentVolumeSpec:
 
 
 def volume_sources_of(volume: SharedVolumeSources, among: type[SharedVolumeSources]) -> dict[str, Any]:
-    """The fields of the struct `among` that `volume` sets."""
+    """Return the source fields that `volume` sets, by name, of those that the struct `among` has."""
     return {name: source for name in fields_of(among) if (source := getattr(volume, name)) is not None}
 
 
-def source_faults(path: str, sources: Mapping[str, Any]) -> Faults:
+def volume_source_faults(path: str, sources: Mapping[str, Any]) -> Faults:
     for index, (name, source) in enumerate(sources.items()):
         at = f"{path}.{json_field_name(name)}"
         if index > 0:

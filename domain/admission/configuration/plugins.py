@@ -85,8 +85,7 @@ class _PluginState(NamedTuple):
     said_by: str | None
 
     @property
-    def added(self) -> bool:
-        """Return True if the configuration enables the plugin explicitly."""
+    def is_explicitly_enabled(self) -> bool:
         return self.on and self.said_by is not None
 
 
@@ -99,12 +98,12 @@ class PluginSelection(NamedTuple):
     weights: dict[str, int]
 
 
-def select_plugins(plugins: Plugins) -> PluginSelection:
+def resolve_filters_and_scores(plugins: Plugins) -> PluginSelection:
     """Resolve the filters and score weights of a profile. The result is undefined for invalid `plugins`."""
     defaults = Weights()
     weights = {}
     for score in SCORES:
-        state = _plugin_state(plugins, "score", score.name)
+        state = _plugin_state_at_point(plugins, "score", score.name)
         default = getattr(defaults, score.weight) if state.said_by is None else state.weight or 1
         weights[score.weight] = default if state.on else 0
     named = {
@@ -114,17 +113,22 @@ def select_plugins(plugins: Plugins) -> PluginSelection:
     }
     others = sorted(named - _KNOWN)
     scores = [
-        (name, _plugin_state(plugins, "score", name)) for name in others if "score" in _extension_points(name)
+        (name, _plugin_state_at_point(plugins, "score", name))
+        for name in others
+        if "score" in _extension_points(name)
     ]
     return PluginSelection(
         added_filters=tuple(
             name
             for name in others
-            if "filter" in _extension_points(name) and _plugin_state(plugins, "filter", name).added
+            if "filter" in _extension_points(name)
+            and _plugin_state_at_point(plugins, "filter", name).is_explicitly_enabled
         ),
-        added_scores=tuple(AddedScore(name, state.weight or 1) for name, state in scores if state.added),
+        added_scores=tuple(
+            AddedScore(name, state.weight or 1) for name, state in scores if state.is_explicitly_enabled
+        ),
         disabled_filters=tuple(
-            name for name in FILTER_NAMES if not _plugin_state(plugins, "filter", name).on
+            name for name in FILTER_NAMES if not _plugin_state_at_point(plugins, "filter", name).on
         ),
         weights=weights,
     )
@@ -142,7 +146,7 @@ def _extension_points(name: str) -> tuple[str, ...]:
     return tuple(point for point, kind in kinds if isinstance(plugin, kind))
 
 
-def plugin_name_error(name: str) -> str | None:
+def find_plugin_name_problem(name: str) -> str | None:
     """Return a message if the plugin `name` does not exist or cannot be used; else None."""
     try:
         return None if name in _KNOWN or installed(name) is not None else _UNKNOWN_PLUGIN
@@ -155,24 +159,24 @@ def plugin_faults(plugins: Plugins, path: str) -> Iterator[FieldError]:
     for point, given in _plugin_sets_by_point(plugins).items():
         yield from _plugin_set_faults(given, point, f"{path}.{point}")
     for name, points in _ALWAYS_ENABLED.items():
-        off = [state for point in points if not (state := _plugin_state(plugins, point, name)).on]
+        off = [state for point in points if not (state := _plugin_state_at_point(plugins, point, name)).on]
         if off:
             yield faults.forbidden(
                 f"{path}.{off[0].said_by}.disabled", f"{name} cannot be disabled: ganger always runs it"
             )
     for name, points in _SWITCHABLE.items():
         for before, point in (_FILTER_POINTS, _SCORE_POINTS):
-            if before in points and _is_on_without_pre_step(plugins, point, before, name):
+            if before in points and _is_only_pre_point_disabled(plugins, point, before, name):
                 yield faults.forbidden(
                     f"{path}.{before}.disabled",
                     f"{name} cannot be disabled here alone: disable it at {point}, too",
                 )
 
 
-def _is_on_without_pre_step(plugins: Plugins, point: str, before: str, name: str) -> bool:
-    """Whether `name` is on at `point` but off at the point that prepares it."""
-    prepared = _plugin_state(plugins, before, name)
-    return not prepared.on and prepared.said_by == before and _plugin_state(plugins, point, name).on
+def _is_only_pre_point_disabled(plugins: Plugins, point: str, before: str, name: str) -> bool:
+    """Whether plugin `name` is enabled at `point`, but disabled at its preFilter or preScore."""
+    prepared = _plugin_state_at_point(plugins, before, name)
+    return not prepared.on and prepared.said_by == before and _plugin_state_at_point(plugins, point, name).on
 
 
 def _plugin_set_faults(plugin_set: PluginSet, point: str, path: str) -> Iterator[FieldError]:
@@ -184,13 +188,13 @@ def _plugin_set_faults(plugin_set: PluginSet, point: str, path: str) -> Iterator
             yield faults.duplicate(f"{where}.name", plugin.name)
         seen.add(plugin.name)
     for index, plugin in enumerate(plugin_set.disabled or ()):
-        if plugin.name != _ALL and (rule := plugin_name_error(plugin.name or "")) is not None:
+        if plugin.name != _ALL and (rule := find_plugin_name_problem(plugin.name or "")) is not None:
             yield faults.invalid(f"{path}.disabled[{index}].name", plugin.name or "", rule)
 
 
 def _enabled_plugin_faults(plugin: Plugin, point: str, path: str) -> Iterator[FieldError]:
     name, weight = plugin.name or "", plugin.weight or 0
-    if (rule := plugin_name_error(name)) is not None:
+    if (rule := find_plugin_name_problem(name)) is not None:
         yield faults.invalid(f"{path}.name", name, rule)
     elif name not in (*_ALWAYS_ENABLED, *NO_OP_PLUGINS, *CLAIM_PLUGIN_NAMES) and point not in (
         _MULTI_POINT,
@@ -203,7 +207,7 @@ def _enabled_plugin_faults(plugin: Plugin, point: str, path: str) -> Iterator[Fi
         yield faults.invalid(f"{path}.weight", weight, "must be 1: placements have no other score")
 
 
-def _plugin_state(plugins: Plugins, point: str, name: str) -> _PluginState:
+def _plugin_state_at_point(plugins: Plugins, point: str, name: str) -> _PluginState:
     sets = _plugin_sets_by_point(plugins)
     for where in (point, _MULTI_POINT):
         plugin_set = sets.get(where)
@@ -231,13 +235,13 @@ Fields = dict[str, Any]
 """Values for fields of Profile."""
 
 
-def parse_fit_args(args: NodeResourcesFitArgs) -> Fields:
+def parse_resources_fit_args(args: NodeResourcesFitArgs) -> Fields:
     """Return the Profile fields that the arguments of NodeResourcesFit set."""
     strategy = args.scoring_strategy or ScoringStrategy(type=LEAST_ALLOCATED)
     ratio = strategy.requested_to_capacity_ratio
     return {
         "strategy": strategy.type,
-        "resources": _scored_resources(strategy.resources) or CPU_AND_MEMORY,
+        "resources": _parse_scored_resources(strategy.resources) or CPU_AND_MEMORY,
         "curve": tuple(
             CurvePoint(utilization=point.utilization or 0, score=point.score or 0)
             for point in (ratio and ratio.shape) or ()
@@ -289,11 +293,11 @@ def _utilization_shape_faults(shape: Sequence[UtilizationShapePoint], path: str)
             yield faults.invalid(f"{path}[{index}].score", score, "not in valid range [0, 10]")
 
 
-def _scored_resources(resources: Sequence[ResourceSpec] | None) -> tuple[ScoredResource, ...]:
+def _parse_scored_resources(resources: Sequence[ResourceSpec] | None) -> tuple[ScoredResource, ...]:
     return tuple(ScoredResource(resource.name or "", resource.weight or 1) for resource in resources or ())
 
 
-def parse_affinity_args(args: InterPodAffinityArgs) -> Fields:
+def parse_pod_affinity_args(args: InterPodAffinityArgs) -> Fields:
     weight = args.hard_pod_affinity_weight
     return {"hard_pod_affinity_weight": 1 if weight is None else weight}
 
@@ -360,7 +364,7 @@ def _default_constraint_faults(constraint: TopologySpreadConstraint, path: str) 
             yield faults.forbidden(f"{path}.{field}", _UNSUPPORTED)
 
 
-def _ignore_args(_: Args) -> Fields:
+def _parse_args_as_no_fields(_: Args) -> Fields:
     return {}
 
 
@@ -378,14 +382,16 @@ def _balance_args_faults(args: NodeResourcesBalancedAllocationArgs, path: str) -
             yield faults.invalid(f"{path}.resources[{index}].weight", resource.weight, "must be 1")
 
 
-READERS: dict[str, tuple[type[Args], Callable[[Any], Fields], Callable[[Any, str], Iterator[FieldError]]]] = {
-    "NodeResourcesFit": (NodeResourcesFitArgs, parse_fit_args, _fit_args_faults),
-    "InterPodAffinity": (InterPodAffinityArgs, parse_affinity_args, affinity_args_faults),
+PLUGIN_ARGS_READERS: dict[
+    str, tuple[type[Args], Callable[[Any], Fields], Callable[[Any, str], Iterator[FieldError]]]
+] = {
+    "NodeResourcesFit": (NodeResourcesFitArgs, parse_resources_fit_args, _fit_args_faults),
+    "InterPodAffinity": (InterPodAffinityArgs, parse_pod_affinity_args, affinity_args_faults),
     "PodTopologySpread": (PodTopologySpreadArgs, parse_spread_args, _spread_args_faults),
-    "NodeAffinity": (NodeAffinityArgs, _ignore_args, _added_affinity_faults),
+    "NodeAffinity": (NodeAffinityArgs, _parse_args_as_no_fields, _added_affinity_faults),
     "NodeResourcesBalancedAllocation": (
         NodeResourcesBalancedAllocationArgs,
-        _ignore_args,
+        _parse_args_as_no_fields,
         _balance_args_faults,
     ),
 }

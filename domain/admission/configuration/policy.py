@@ -45,7 +45,7 @@ def read_policy(
             rule = f"must be a number from 0 to {MILLION}, such as 4 or 1.5"
             errors.append(faults.invalid("ganger.holdFactor", factor, rule))
     if section.gpu_resources:
-        errors += _gpu_name_faults(section.gpu_resources)
+        errors += _gpu_resource_name_faults(section.gpu_resources)
         settings["gpu_resources"] = tuple(sorted(set(section.gpu_resources)))
     for key, name in _DURATIONS.items():
         if (text := getattr(section, name)) is None:
@@ -73,10 +73,10 @@ def read_policy(
     return GpuPolicy(**{name: value for name, value in settings.items() if value != getattr(default, name)})
 
 
-def _gpu_name_faults(given: Sequence[str]) -> Iterator[FieldError]:
+def _gpu_resource_name_faults(resources: Sequence[str]) -> Iterator[FieldError]:
     rule = "must name an extended resource, such as nvidia.com/h100, or a DeviceClass"
-    for index, name in enumerate(given):
-        wrong = names.qualified_errors(name) if "/" in name else names.subdomain_errors(name)
+    for index, name in enumerate(resources):
+        wrong = names.qualified_name_errors(name) if "/" in name else names.subdomain_errors(name)
         if wrong or name in (CPU, MEMORY, EPHEMERAL_STORAGE, PODS):
             yield faults.invalid(f"ganger.gpuResources[{index}]", name, rule)
 

@@ -19,15 +19,15 @@ from ganger.domain.admission.api_types.kube_scheduler import (
     PluginConfig,
     Plugins,
 )
-from ganger.domain.admission.api_types.structs import Struct, fields_of, unknown_fields
+from ganger.domain.admission.api_types.structs import Struct, fields_of, unknown_field_paths
 from ganger.domain.admission.configuration.plugins import (
     CLAIM_PLUGIN_NAMES,
     NO_OP_PLUGINS,
-    READERS,
+    PLUGIN_ARGS_READERS,
     Fields,
+    find_plugin_name_problem,
     plugin_faults,
-    plugin_name_error,
-    select_plugins,
+    resolve_filters_and_scores,
 )
 from ganger.domain.admission.configuration.policy import read_policy
 from ganger.domain.admission.configuration.write import CONFIGURATION
@@ -83,7 +83,7 @@ def read_configuration(document: Mapping[str, Any]) -> ParsedConfiguration:
         if not errors:
             return ParsedConfiguration(config, tuple(notes))
     raise Invalid(
-        f"{_KIND} is invalid: {faults.format_list(errors)}",
+        f"{_KIND} is invalid: {faults.format_error_list(errors)}",
         group=CONFIGURATION.group,
         kind=_KIND,
         causes=errors,
@@ -107,17 +107,17 @@ class _ConfigParser:
         profiles = [self.parse_profile(each, f"profiles[{index}]") for index, each in enumerate(written)]
         while profiles and profiles[-1] == DEFAULT_PROFILE:
             profiles.pop()
-        initial, longest = _backoff_seconds(read)
-        own = read.ganger or Ganger()
-        return _build_sparse_struct(
+        initial, longest = _initial_and_max_backoff(read)
+        section = read.ganger or Ganger()
+        return _build_omitting_defaults(
             SchedulerConfigured,
-            gpu=read_policy(own, profiles, self.found, self.notes),
+            gpu=read_policy(section, profiles, self.found, self.notes),
             initial_backoff_us=initial * SECOND,
             max_backoff_us=longest * SECOND,
             profiles=tuple(profiles),
-            retry=own.retry or _RETRY[0],
+            retry=section.retry or _RETRY[0],
             scheduler_names=tuple(each.scheduler_name or DEFAULT_SCHEDULER for each in written),
-            siblings=own.siblings or _SIBLINGS[0],
+            siblings=section.siblings or _SIBLINGS[0],
         )
 
     def parse_profile(self, read: KubeSchedulerProfile, path: str) -> Profile:
@@ -131,31 +131,31 @@ class _ConfigParser:
             if each.name in seen:
                 self.found.append(faults.duplicate(f"{where}.name", each.name))
             seen.add(each.name)
-        choice = select_plugins(plugins)
-        return _build_sparse_struct(
+        choice = resolve_filters_and_scores(plugins)
+        return _build_omitting_defaults(
             Profile,
             added_filters=choice.added_filters,
             added_scores=choice.added_scores,
             disabled_filters=choice.disabled_filters,
-            weights=_build_sparse_struct(Weights, **choice.weights),
+            weights=_build_omitting_defaults(Weights, **choice.weights),
             **fields,
         )
 
     def parse_plugin_args(self, read: PluginConfig, path: str) -> Fields:
         """Return the Profile fields that a plugin's arguments set; none if they are invalid."""
         name, args = read.name or "", read.args or {}
-        if (rule := plugin_name_error(name)) is not None:
+        if (rule := find_plugin_name_problem(name)) is not None:
             self.found.append(faults.invalid(f"{path}.name", name, rule))
             return {}
         if name in (*NO_OP_PLUGINS, *CLAIM_PLUGIN_NAMES, "DefaultPreemption"):
             if args:
                 self.notes.append(f"arguments of {name} have no effect in ganger")
             return {}
-        if name not in READERS:
+        if name not in PLUGIN_ARGS_READERS:
             if args:
                 self.found.append(faults.forbidden(f"{path}.args", f"{name} takes no arguments"))
             return {}
-        struct, meaning, check = READERS[name]
+        struct, meaning, check = PLUGIN_ARGS_READERS[name]
         typed = _decode_struct(struct, args, f"{path}.args", self.found)
         if typed is None:
             return {}
@@ -175,8 +175,8 @@ class _ConfigParser:
 def _configuration_faults(read: KubeSchedulerConfiguration) -> Iterator[FieldError]:
     if read.parallelism is not None and read.parallelism <= 0:
         yield faults.invalid("parallelism", read.parallelism, "should be an integer value greater than zero")
-    yield from _percentage_faults(read, "")
-    initial, longest = _backoff_seconds(read)
+    yield from _percentage_to_score_faults(read, "")
+    initial, longest = _initial_and_max_backoff(read)
     if initial <= 0:
         yield faults.invalid("podInitialBackoffSeconds", initial, "must be greater than 0")
     if longest > _LONGEST_BACKOFF:
@@ -186,19 +186,19 @@ def _configuration_faults(read: KubeSchedulerConfiguration) -> Iterator[FieldErr
         yield faults.invalid("podMaxBackoffSeconds", longest, rule)
     if read.extenders:
         yield faults.forbidden("extenders", "ganger calls no extenders")
-    yield from _profile_faults(read.profiles or [])
-    own = read.ganger or Ganger()
-    if own.retry not in (None, *_RETRY):
-        yield faults.not_supported("ganger.retry", str(own.retry), _RETRY)
-    if own.siblings not in (None, *_SIBLINGS):
-        yield faults.not_supported("ganger.siblings", str(own.siblings), _SIBLINGS)
+    yield from _profile_name_percentage_faults(read.profiles or [])
+    section = read.ganger or Ganger()
+    if section.retry not in (None, *_RETRY):
+        yield faults.not_supported("ganger.retry", str(section.retry), _RETRY)
+    if section.siblings not in (None, *_SIBLINGS):
+        yield faults.not_supported("ganger.siblings", str(section.siblings), _SIBLINGS)
 
 
-def _profile_faults(profiles: list[KubeSchedulerProfile]) -> Iterator[FieldError]:
+def _profile_name_percentage_faults(profiles: list[KubeSchedulerProfile]) -> Iterator[FieldError]:
     seen = set()
     for index, profile in enumerate(profiles):
         path = f"profiles[{index}]"
-        yield from _percentage_faults(profile, f"{path}.")
+        yield from _percentage_to_score_faults(profile, f"{path}.")
         name = profile.scheduler_name
         if not name and (name is not None or len(profiles) > 1):
             yield faults.required(f"{path}.schedulerName")
@@ -207,7 +207,7 @@ def _profile_faults(profiles: list[KubeSchedulerProfile]) -> Iterator[FieldError
         seen.add(name)
 
 
-def _percentage_faults(
+def _percentage_to_score_faults(
     read: KubeSchedulerConfiguration | KubeSchedulerProfile, path: str
 ) -> Iterator[FieldError]:
     for field, what, given in (
@@ -218,21 +218,23 @@ def _percentage_faults(
             yield faults.invalid(f"{path}{field}", given, f"must be 0 or 100: ganger looks at all {what}")
 
 
-def _backoff_seconds(read: KubeSchedulerConfiguration) -> tuple[int, int]:
+def _initial_and_max_backoff(read: KubeSchedulerConfiguration) -> tuple[int, int]:
     """The first backoff and the longest one, in seconds."""
     initial, longest = read.pod_initial_backoff_seconds, read.pod_max_backoff_seconds
     return (1 if initial is None else initial, 10 if longest is None else longest)
 
 
-def _decode_struct(struct: type[S], value: Any, path: str, found: list[FieldError]) -> S | None:
-    """`value` as a `struct`; None, with the faults in `found`, where types are wrong."""
+def _decode_struct(struct: type[S], value: Any, path: str, errors: list[FieldError]) -> S | None:
+    """Decode `value` into `struct`; None if a type is wrong. Appends the errors to `errors`."""
     try:
         typed = struct.read(value)
     except WrongTypes as wrong:
-        found += [_type_fault_to_error(fault, path) for fault in wrong.faults]
+        errors += [_type_fault_to_error(fault, path) for fault in wrong.faults]
         return None
     at = f"{path}." if path else ""
-    found += [faults.forbidden(f"{at}{field}", "unknown field") for field in sorted(unknown_fields(typed))]
+    errors += [
+        faults.forbidden(f"{at}{field}", "unknown field") for field in sorted(unknown_field_paths(typed))
+    ]
     return typed
 
 
@@ -242,7 +244,7 @@ def _type_fault_to_error(fault: TypeFault, path: str) -> FieldError:
     return faults.invalid(path.removeprefix("."), fault.value, fault.rule)
 
 
-def _build_sparse_struct(struct: type[T], **fields: Any) -> T:
+def _build_omitting_defaults(struct: type[T], **fields: Any) -> T:
     """Build a `struct` without passing values that equal their default, so that encoding omits them."""
     defaults = {field.name: field.default for field in msgspec.structs.fields(struct)}
     return struct(**{name: value for name, value in fields.items() if value != defaults[name]})

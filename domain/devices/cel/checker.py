@@ -39,7 +39,7 @@ _LITERAL_READERS = {"duration": parse_duration, ".matches": parse_regex}
 
 
 def check_types(text: str, tree: Expr) -> None:
-    """Raises SelectorCompileError with all faults, or if the result cannot be a bool."""
+    """Type-check a selector. Raises SelectorCompileError with all faults, or if it cannot give a bool."""
     checker = _TypeChecker()
     result = checker.type_of(tree, _GLOBALS)
     if faults := checker.faults or checker.literal_faults:
@@ -49,12 +49,12 @@ def check_types(text: str, tree: Expr) -> None:
     try:
         for node in tree.walk():
             if node.kind is ExprKind.CALL:
-                _evaluate_literal_arguments(node)
+                _precheck_casts_and_regexes(node)
     except SelectorRuntimeError as error:
         raise SelectorCompileError(f"program instantiation failed: {error}") from None
 
 
-def _evaluate_literal_arguments(call: Expr) -> None:
+def _precheck_casts_and_regexes(call: Expr) -> None:
     """Convert literals and parse patterns, as Kubernetes does before the first run, to fail early."""
     match call.name, [operand.value for operand in call.operands]:
         case "matches" | ".find" | ".findAll", [_, str(pattern), *_]:
@@ -76,7 +76,7 @@ class _TypeChecker:
     def type_of(self, node: Expr, scope: _Scope) -> CelType:
         found = self._infer_type(node, scope)
         # Each macro of a chain can double the size of a type.
-        return found if found.size <= _MAX_TYPE_SIZE else DYN
+        return found if found.node_count <= _MAX_TYPE_SIZE else DYN
 
     def _infer_type(self, node: Expr, scope: _Scope) -> CelType:
         match node.kind:
@@ -95,11 +95,11 @@ class _TypeChecker:
                     "map", (self._common_item_type(keys, scope), self._common_item_type(values, scope))
                 )
             case ExprKind.IF_PRESENT:
-                return self._resolve_overload(node, ".value", [self.type_of(node.operands[0], scope)])
+                return self._overload_result_type(node, ".value", [self.type_of(node.operands[0], scope)])
             case ExprKind.CALL:
-                return self._call_type(node, scope)
+                return self._infer_call_type(node, scope)
             case ExprKind.MACRO:
-                return self._macro_type(node, scope)
+                return self._infer_macro_type(node, scope)
             case unknown:
                 assert_never(unknown)
 
@@ -125,7 +125,7 @@ class _TypeChecker:
                 break
         return reduce(lambda a, b: common_type(a, b) or DYN, types, UNSET)
 
-    def _call_type(self, node: Expr, scope: _Scope) -> CelType:
+    def _infer_call_type(self, node: Expr, scope: _Scope) -> CelType:
         self._open_formats += node.name == ".format"
         types = [self.type_of(operand, scope) for operand in node.operands]
         self._open_formats -= node.name == ".format"
@@ -138,10 +138,10 @@ class _TypeChecker:
         if node.name not in OVERLOADS:
             return self._report_undeclared(node)
         if node.name in _LITERAL_READERS and node.operands:
-            self._check_literal_argument(node.name, node.operands[-1])
+            self._check_duration_or_regex(node.name, node.operands[-1])
         if node.name == ".format" and len(node.operands) == 2:
             self._check_format_arguments(node, *node.operands)
-        return self._resolve_overload(node, node.name, types)
+        return self._overload_result_type(node, node.name, types)
 
     def _check_format_arguments(self, node: Expr, template: Expr, arguments: Expr) -> None:
         if not isinstance(template.value, str) or arguments.kind is not ExprKind.LIST:
@@ -153,14 +153,14 @@ class _TypeChecker:
             message = f"too many arguments supplied to string.format (expected {expected}, got {given})"
             self.literal_faults.append((node.at, message))
 
-    def _check_literal_argument(self, function: str, argument: Expr) -> None:
+    def _check_duration_or_regex(self, function: str, argument: Expr) -> None:
         try:
             if isinstance(argument.value, str):
                 _LITERAL_READERS[function](argument.value)
         except SelectorRuntimeError:
             self.literal_faults.append((argument.at, f"invalid {function.lstrip('.')} argument"))
 
-    def _resolve_overload(self, node: Expr, name: str, types: Sequence[CelType]) -> CelType:
+    def _overload_result_type(self, node: Expr, name: str, types: Sequence[CelType]) -> CelType:
         results = [result for overload in OVERLOADS[name] if (result := overload.result_type_for(types))]
         if results:
             return results[0] if len(set(results)) == 1 else DYN
@@ -171,7 +171,7 @@ class _TypeChecker:
             node, f"found no matching overload for '{name.lstrip('.')}' applied to '{applied}'"
         )
 
-    def _macro_type(self, node: Expr, scope: _Scope) -> CelType:
+    def _infer_macro_type(self, node: Expr, scope: _Scope) -> CelType:
         source = self.type_of(node.operands[0], scope)
         variables = self._macro_variable_types(node, source)
         inner = {**scope, **dict(zip(node.variables, variables, strict=True))}
@@ -184,7 +184,7 @@ class _TypeChecker:
             case "optMap":
                 return _optional_type(body)
             case "optFlatMap":
-                return _optional_type(self._resolve_overload(node, ".value", [body]))
+                return _optional_type(self._overload_result_type(node, ".value", [body]))
             case "map" | "transformList":
                 return CelType("list", (body,))
             case "transformMap":
@@ -192,7 +192,7 @@ class _TypeChecker:
             case "transformMapEntry":
                 return self._expect_type(node.operands[-1], body, parse_type("map:unset:unset"))
             case "sortBy":
-                self._resolve_overload(node, ".sort", [CelType("list", (body,))])
+                self._overload_result_type(node, ".sort", [CelType("list", (body,))])
                 return self._expect_type(node.operands[0], source, parse_type("list:unset"))
             case _:
                 self._expect_bool(node.operands[-1], body)
@@ -203,7 +203,7 @@ class _TypeChecker:
         if node.name == "bind":
             return (source,)
         if node.name in ("optMap", "optFlatMap"):
-            return (self._resolve_overload(node, ".value", [source]),)
+            return (self._overload_result_type(node, ".value", [source]),)
         if source.name == "list":
             return (INT, *source.parameters)[-count:]
         if source.name == "map":

@@ -5,7 +5,12 @@ from functools import partial
 from typing import TypeAlias, assert_never
 
 from ganger.domain.devices.cel.errors import NO_OVERLOAD, SelectorRuntimeError
-from ganger.domain.devices.cel.library.access import has_field, index_value, is_in_container, optional_index
+from ganger.domain.devices.cel.library.access import (
+    has_field,
+    index_as_optional,
+    index_or_raise,
+    is_in_container,
+)
 from ganger.domain.devices.cel.library.lists import sort_values_by_key
 from ganger.domain.devices.cel.library.operators import equals_operator
 from ganger.domain.devices.cel.library.registry import resolve_overload
@@ -37,11 +42,11 @@ def compile_tree(node: Expr, scope: tuple[str, ...] = ("device",)) -> Closure:
         case ExprKind.NAME:
             return _compile_name(node.name, scope)
         case ExprKind.FIELD:
-            return _compile_field(operands[0], node.name)
+            return _compile_field_access(operands[0], node.name)
         case ExprKind.HAS:
             return lambda run: has_field(operands[0](run), node.name)
         case ExprKind.IF_PRESENT:
-            return lambda run: _as_optional(operands[0](run))
+            return lambda run: _require_optional(operands[0](run))
         case ExprKind.LIST:
             return _compile_list(node, operands)
         case ExprKind.MAP:
@@ -68,10 +73,10 @@ def _compile_name(name: str, scope: tuple[str, ...]) -> Closure:
     return compile_variable(len(scope) - 1 - scope[::-1].index(name))
 
 
-def _compile_field(target: Closure, name: str) -> Closure:
+def _compile_field_access(target: Closure, name: str) -> Closure:
     def read_field(run: CelRun) -> Value:
         value = target(run)
-        return value[name] if isinstance(value, dict) and name in value else index_value(value, name)
+        return value[name] if isinstance(value, dict) and name in value else index_or_raise(value, name)
 
     return read_field
 
@@ -79,23 +84,25 @@ def _compile_field(target: Closure, name: str) -> Closure:
 def _compile_list(node: Expr, operands: Sequence[Closure]) -> Closure:
     if _has_only_literals(node):
         return _constant_closure([each.value for each in node.operands])
-    items = list(map(_optional_item_closure, node.operands, operands))
-    return lambda run: run.charge_size([found.value for item in items if (found := item(run)).present])
+    items = list(map(_wrap_result_in_optional, node.operands, operands))
+    return lambda run: run.spend_steps_for_size(
+        [found.value for item in items if (found := item(run)).present]
+    )
 
 
 def _compile_map(node: Expr, operands: Sequence[Closure]) -> Closure:
     pairs = list(
-        zip(operands[::2], map(_optional_item_closure, node.operands[1::2], operands[1::2]), strict=True)
+        zip(operands[::2], map(_wrap_result_in_optional, node.operands[1::2], operands[1::2]), strict=True)
     )
 
     def build_map(run: CelRun) -> Value:
         found = {checked_map_key(key(run)): item(run) for key, item in pairs}
-        return run.charge_size({key: item.value for key, item in found.items() if item.present})
+        return run.spend_steps_for_size({key: item.value for key, item in found.items() if item.present})
 
     return build_map
 
 
-def _optional_item_closure(node: Expr, closure: Closure) -> Closure:
+def _wrap_result_in_optional(node: Expr, closure: Closure) -> Closure:
     """Wrap the closure of a literal's item so that it always returns an optional."""
     return closure if node.kind is ExprKind.IF_PRESENT else lambda run: optional_of(closure(run))
 
@@ -116,7 +123,7 @@ def _compile_fast_path(node: Expr, operands: Sequence[Closure]) -> Closure | Non
         return None
     left, right = operands[0], node.operands[1]
     if node.name == "_[_]" and isinstance(right.value, str):
-        return _compile_field(left, right.value)
+        return _compile_field_access(left, right.value)
     if node.name == "_==_" and right.kind is ExprKind.LITERAL:
         literal, kind = right.value, type(right.value)
         return lambda run: (
@@ -136,17 +143,17 @@ def _compile_special_form(name: str, operands: Sequence[Closure]) -> Closure | N
         case "_&&_" | "_||_", _:
             return partial(_evaluate_and_or, name == "_||_", operands)
         case "!_", [operand]:
-            return lambda run: not _as_bool(operand(run))
+            return lambda run: not _require_bool(operand(run))
         case "_?_:_", [condition, chosen, otherwise]:
-            return lambda run: chosen(run) if _as_bool(condition(run)) else otherwise(run)
+            return lambda run: chosen(run) if _require_bool(condition(run)) else otherwise(run)
         case ".orValue", [first, other]:
-            return lambda run: found.value if (found := _as_optional(first(run))).present else other(run)
+            return lambda run: found.value if (found := _require_optional(first(run))).present else other(run)
         case ".or", [first, other]:
-            return lambda run: found if (found := _as_optional(first(run))).present else other(run)
+            return lambda run: found if (found := _require_optional(first(run))).present else other(run)
         case "_[_]", [target, key]:
-            return lambda run: index_value(target(run), run.charge_size(key(run)))
+            return lambda run: index_or_raise(target(run), run.spend_steps_for_size(key(run)))
         case "_[?_]" | "_?._", [target, key]:
-            return lambda run: optional_index(target(run), key(run))
+            return lambda run: index_as_optional(target(run), key(run))
         case "@in", [item, container]:
             return lambda run: is_in_container(run, item(run), container(run))
         case _:
@@ -155,7 +162,7 @@ def _compile_special_form(name: str, operands: Sequence[Closure]) -> Closure | N
 
 def _compile_call(name: str, operands: Sequence[Closure]) -> Closure:
     def call_function(run: CelRun) -> Value:
-        values = [run.charge_size(operand(run)) for operand in operands]
+        values = [run.spend_steps_for_size(operand(run)) for operand in operands]
         function, metered = resolve_overload(name, *map(type, values))
         return function(run, *values) if metered else function(*values)
 
@@ -168,13 +175,13 @@ def _compile_call(name: str, operands: Sequence[Closure]) -> Closure:
 _Iterations: TypeAlias = Callable[[CelRun], Iterator[Value]]
 
 
-def _as_bool(value: Value) -> bool:
+def _require_bool(value: Value) -> bool:
     if not isinstance(value, bool):
         raise SelectorRuntimeError(NO_OVERLOAD)
     return value
 
 
-def _as_optional(value: Value) -> CelOptional:
+def _require_optional(value: Value) -> CelOptional:
     if not isinstance(value, CelOptional):
         raise SelectorRuntimeError(NO_OVERLOAD)
     return value
@@ -188,7 +195,7 @@ def _evaluate_and_or(decisive: bool, conditions: Iterable[Closure], run: CelRun)
     failure = None
     for condition in conditions:
         try:
-            if _as_bool(condition(run)) is decisive:
+            if _require_bool(condition(run)) is decisive:
                 return decisive
         except SelectorRuntimeError as error:
             failure = failure or str(error)
@@ -201,18 +208,18 @@ def _compile_macro(node: Expr, operands: Sequence[Closure], slot: int) -> Closur
     """The closure of a macro whose first variable is at `slot`."""
     source, body = operands[0], operands[-1]
 
-    def map_optional(run: CelRun) -> Value:
-        optional = _as_optional(source(run))
+    def evaluate_opt_map(run: CelRun) -> Value:
+        optional = _require_optional(source(run))
         if not optional.present:
             return ABSENT
         run.variables[slot] = optional.value
-        result = run.charge_size(body(run))
+        result = run.spend_steps_for_size(body(run))
         return optional_of(result) if node.name == "optMap" else result
 
     if node.name == "bind":
         return _compile_bind(source, body, slot)
     if node.name in ("optMap", "optFlatMap"):
-        return map_optional
+        return evaluate_opt_map
     return _compile_comprehension(node.name, _compile_loop(node, operands, slot), body)
 
 
@@ -254,7 +261,7 @@ def _compile_loop(node: Expr, operands: Sequence[Closure], slot: int) -> _Iterat
             run.spend_steps(steps)
             first = value if isinstance(items, list) and len(node.variables) == 1 else key
             run.variables[slot], run.variables[slot + 1] = first, value
-            if not filters or _as_bool(filters[0](run)):
+            if not filters or _require_bool(filters[0](run)):
                 yield first
 
     return iterate_items
@@ -265,17 +272,21 @@ def _compile_comprehension(name: str, turns: _Iterations, body: Closure) -> Clos
         case "all" | "exists":
             return lambda run: _evaluate_and_or(name == "exists", (body for _ in turns(run)), run)
         case "exists_one" | "existsOne":
-            return lambda run: sum(_as_bool(body(run)) for _ in turns(run)) == 1
+            return lambda run: sum(_require_bool(body(run)) for _ in turns(run)) == 1
         case "filter":
-            return lambda run: [item for item in turns(run) if _as_bool(body(run))]
+            return lambda run: [item for item in turns(run) if _require_bool(body(run))]
         case "sortBy":
-            return lambda run: sort_values_by_key([(run.charge_size(body(run)), item) for item in turns(run)])
+            return lambda run: sort_values_by_key(
+                [(run.spend_steps_for_size(body(run)), item) for item in turns(run)]
+            )
         case "transformMap":
-            return lambda run: {checked_map_key(key): run.charge_size(body(run)) for key in turns(run)}
+            return lambda run: {
+                checked_map_key(key): run.spend_steps_for_size(body(run)) for key in turns(run)
+            }
         case "transformMapEntry":
-            return lambda run: _merge_maps(run.charge_size(body(run)) for _ in turns(run))
+            return lambda run: _merge_maps(run.spend_steps_for_size(body(run)) for _ in turns(run))
         case _:
-            return lambda run: [run.charge_size(body(run)) for _ in turns(run)]
+            return lambda run: [run.spend_steps_for_size(body(run)) for _ in turns(run)]
 
 
 def _merge_maps(maps: Iterable[Value]) -> Value:

@@ -17,7 +17,7 @@ MAX_COST = 1_000_000
 
 
 class _Size(NamedTuple):
-    """The `length` of a value, and the sizes of its items. Only a map has a `key`."""
+    """The estimated maximum length of a value, and the sizes of its items and, for a map, its keys."""
 
     length: int = 0
     item: "_Size | None" = None
@@ -51,11 +51,11 @@ def _estimate_node(node: Expr, scope: Mapping[str, _Size]) -> _Estimate:
     if node.name == "_?_:_":
         condition, *branches = operands
         return _Estimate(condition.cost + max(branch.cost for branch in branches))
-    own = _estimate_own_cost(node, [operand.size for operand in operands], scope)
+    own = _estimate_without_operands(node, [operand.size for operand in operands], scope)
     return _Estimate(own.cost + sum(operand.cost for operand in operands), own.size)
 
 
-def _estimate_own_cost(node: Expr, sizes: Sequence[_Size], scope: Mapping[str, _Size]) -> _Estimate:
+def _estimate_without_operands(node: Expr, sizes: Sequence[_Size], scope: Mapping[str, _Size]) -> _Estimate:
     match node.kind:
         case ExprKind.LITERAL:
             return _Estimate(0, _Size(len(node.value) if isinstance(node.value, str | bytes) else 1))
@@ -120,7 +120,7 @@ def _estimate_macro(node: Expr, scope: Mapping[str, _Size]) -> _Estimate:
 
 
 def _macro_variable_sizes(node: Expr, source: _Size) -> tuple[_Size, ...]:
-    if node.is_bind:
+    if node.is_cel_bind_macro:
         return (source,)
     if len(node.variables) == 1:
         return (source.key or source.item or _Size(),)

@@ -12,11 +12,11 @@ class SelectorCompileError(GangerError):
 
 
 class SelectorRuntimeError(GangerError):
-    """The expression has no value for one device."""
+    """The evaluation of a selector failed for one device."""
 
 
 def compilation_error(text: str, *faults: tuple[int, str]) -> SelectorCompileError:
-    """The error that shows each fault, an offset in `text` and a message, with its line."""
+    """Return a compile error that shows each fault (offset in `text`, message) with its source line."""
     shown = sorted(faults[:_MAX_FAULTS], key=lambda fault: fault[0])
     return SelectorCompileError(
         "compilation failed: " + "\n".join(_format_fault(text, *fault) for fault in shown)

@@ -37,7 +37,7 @@ class CelToken(NamedTuple):
 
 
 def tokenize(text: str) -> list[CelToken]:
-    """The tokens, with the sign END behind them. Raises SelectorCompileError."""
+    """Split an expression into tokens, followed by END. Raises SelectorCompileError."""
     tokens, at = [], 0
     while at < len(text):
         found = _TOKEN.match(text, at)

@@ -52,7 +52,7 @@ class _CelParser:
 
     def parse_expression(self) -> Expr:
         condition = self._parse_binary(0)
-        if not (mark := self._accept("?")):
+        if not (mark := self._take_token_if_equal("?")):
             return condition
         self._nesting += 1
         chosen = self._parse_binary(0)
@@ -62,7 +62,7 @@ class _CelParser:
         return self._build_node(ExprKind.CALL, "_?_:_", [condition, chosen, otherwise], mark)
 
     def expect(self, sign: str) -> None:
-        if self._accept(sign):
+        if self._take_token_if_equal(sign):
             return
         found, expected = self._next_token, sign if sign == END else f"'{sign}'"
         if found.text == END and sign != ":" and self._nesting == 1:
@@ -81,7 +81,7 @@ class _CelParser:
         while (level := _PRECEDENCE.get(self._next_token.text, -1)) >= lowest:
             sign = self._take_token()
             operands = [left, self._parse_binary(level + 1)]
-            while sign.text in ("&&", "||") and self._accept(sign.text):
+            while sign.text in ("&&", "||") and self._take_token_if_equal(sign.text):
                 operands.append(self._parse_binary(level + 1))
             left = self._build_node(
                 ExprKind.CALL, "@in" if sign.text == "in" else f"_{sign.text}_", operands, sign
@@ -92,15 +92,15 @@ class _CelParser:
     def _parse_unary(self) -> Expr:
         sign, count = self._next_token, 0
         if sign.text in ("!", "-") and not self._at_negative_number():
-            while self._accept(sign.text):
+            while self._take_token_if_equal(sign.text):
                 count += 1
         operand = self._parse_primary()
         while self._next_token.text in (".", "["):
-            operand = self._parse_member(operand)
+            operand = self._parse_field_index_or_method(operand)
         return self._build_node(ExprKind.CALL, f"{sign.text}_", [operand], sign) if count % 2 else operand
 
-    def _parse_member(self, target: Expr) -> Expr:
-        sign, optional = self._take_token(), self._accept("?")
+    def _parse_field_index_or_method(self, target: Expr) -> Expr:
+        sign, optional = self._take_token(), self._take_token_if_equal("?")
         if sign.text == "[":
             key = self.parse_expression()
             self.expect("]")
@@ -109,7 +109,7 @@ class _CelParser:
         if optional:
             field = replace(self._build_node(ExprKind.LITERAL, "", [], name), value=name.text)
             return self._build_node(ExprKind.CALL, "_?._", [target, field], sign)
-        if bracket := self._accept("("):
+        if bracket := self._take_token_if_equal("("):
             return self._build_method_call(target, name.text, self._parse_arguments(), bracket)
         return self._build_node(ExprKind.FIELD, name.text, [target], sign)
 
@@ -136,14 +136,14 @@ class _CelParser:
 
     def _parse_primary(self) -> Expr:
         first = self._next_token
-        if self._accept("("):
+        if self._take_token_if_equal("("):
             node = self.parse_expression()
             self.expect(")")
-        elif self._accept("["):
-            node = self._build_node(ExprKind.LIST, "", self._parse_items("]"), first)
-        elif self._accept("{"):
-            node = self._build_node(ExprKind.MAP, "", self._parse_items("}"), first)
-        elif self._accept(".") or first.kind == "name":
+        elif self._take_token_if_equal("["):
+            node = self._build_node(ExprKind.LIST, "", self._parse_list_or_map_items("]"), first)
+        elif self._take_token_if_equal("{"):
+            node = self._build_node(ExprKind.MAP, "", self._parse_list_or_map_items("}"), first)
+        elif self._take_token_if_equal(".") or first.kind == "name":
             node = self._parse_name_or_call()
         elif first.kind != "sign" or self._at_negative_number():
             node = self._parse_literal()
@@ -152,7 +152,7 @@ class _CelParser:
         return replace(node, span=(first.start, self._end))
 
     def _parse_literal(self) -> Expr:
-        minus, token = self._accept("-"), self._take_token()
+        minus, token = self._take_token_if_equal("-"), self._take_token()
         node = self._build_node(ExprKind.LITERAL, "", [], minus or token)
         try:
             return replace(node, value=literal_value(token, -1 if minus else 1))
@@ -163,7 +163,7 @@ class _CelParser:
         name = self._take_identifier()
         if name.text in _RESERVED:
             raise self._error_at(name.start, f"reserved identifier: {name.text}")
-        if not (bracket := self._accept("(")):
+        if not (bracket := self._take_token_if_equal("(")):
             return self._build_node(ExprKind.NAME, name.text, [], name)
         arguments = self._parse_arguments()
         if name.text != "has" or len(arguments) != 1:
@@ -174,21 +174,21 @@ class _CelParser:
 
     def _parse_arguments(self) -> list[Expr]:
         arguments = [] if self._next_token.text == ")" else [self.parse_expression()]
-        while self._accept(","):
+        while self._take_token_if_equal(","):
             arguments.append(self.parse_expression())
         self.expect(")")
         return arguments
 
-    def _parse_items(self, closing: str) -> list[Expr]:
+    def _parse_list_or_map_items(self, closing: str) -> list[Expr]:
         items = []
         while self._next_token.text != closing:
-            optional = self._accept("?")
+            optional = self._take_token_if_equal("?")
             if closing == "}":
                 items.append(self.parse_expression())
                 self.expect(":")
             item = self.parse_expression()
             items.append(self._build_node(ExprKind.IF_PRESENT, "", [item], optional) if optional else item)
-            if not self._accept(","):
+            if not self._take_token_if_equal(","):
                 break
         self.expect(closing)
         return items
@@ -212,7 +212,7 @@ class _CelParser:
         self._end = token.start + len(token.text)
         return token
 
-    def _accept(self, sign: str) -> CelToken | None:
+    def _take_token_if_equal(self, sign: str) -> CelToken | None:
         return self._take_token() if self._next_token.text == sign else None
 
     def _take_identifier(self) -> CelToken:

@@ -98,7 +98,7 @@ class _Automaton:
         return found
 
     def _advance_threads(self, threads: _Threads, before: str, character: str) -> tuple[_Threads, bool, int]:
-        """The threads behind `character`, whether a match ends before it, and the cost. "" is an edge."""
+        """Return the threads after `character` ("" at an edge), if a match ends before it, and the cost."""
         pending, advanced = list(reversed(threads)), []
         seen: set[int] = set()
         while pending and pending[-1] < len(self._program):
@@ -150,11 +150,11 @@ Program: TypeAlias = list[Instruction]
 
 
 def parse_regex(pattern: str) -> tuple[Program, int]:
-    """The program, and the steps that it took to read it. Raises SelectorRuntimeError."""
+    """Compile a pattern to a program, and return it with the cost in steps. Raises SelectorRuntimeError."""
     reader = _RegexParser(pattern)
     program = reader.parse_alternatives(0)
     if reader.consume(r"\)"):
-        raise reader.parse_error("unexpected )")
+        raise reader.syntax_error("unexpected )")
     return program, len(pattern) + reader.copied // 16
 
 
@@ -166,16 +166,16 @@ class _RegexParser:
         self.copied = 0
 
     def consume(self, syntax: str) -> re.Match[str] | None:
-        if found := _compile_pattern(syntax).match(self._pattern, self._at):
+        if found := _cached_python_regex(syntax).match(self._pattern, self._at):
             self._at = found.end()
         return found
 
-    def parse_error(self, message: str, part: str = "") -> SelectorRuntimeError:
+    def syntax_error(self, message: str, part: str = "") -> SelectorRuntimeError:
         return SelectorRuntimeError(f"error parsing regexp: {message}: `{part or self._pattern}`")
 
     def parse_alternatives(self, depth: int) -> Program:
         if depth > _MAX_NESTING:
-            raise self.parse_error("expression nests too deeply")
+            raise self.syntax_error("expression nests too deeply")
         branches = [self._parse_sequence(depth)]
         while self.consume(r"\|"):
             branches.append(self._parse_sequence(depth))
@@ -192,11 +192,11 @@ class _RegexParser:
         program: Program = []
         while not self.consume(r"(?=[|)])|\Z"):
             if found := self.consume(_REPEAT):
-                raise self.parse_error("missing argument to repetition operator", found[0])
+                raise self.syntax_error("missing argument to repetition operator", found[0])
             if found := self.consume(r"\(\?([imsU]*)(?:-([imsU]+))?\)"):
                 self._set_flags(found)
             elif found := self.consume(r"\\Q(.*?)(?:\\E|\Z)"):
-                quoted: Program = [self._range_test(character, character) for character in found[1]]
+                quoted: Program = [self._make_range_predicate(character, character) for character in found[1]]
                 program += quoted[:-1] + self._parse_repetition(quoted[-1:])
             else:
                 program += self._parse_repetition(self._parse_atom(depth))
@@ -206,18 +206,18 @@ class _RegexParser:
         self._flags = (self._flags | set(found[1])) - set(found[2] or "")
 
     def _parse_repetition(self, body: Program) -> Program:
-        if not (found := self.consume(_REPEAT)):
+        if not (repeat := self.consume(_REPEAT)):
             return body
         if again := self.consume(_REPEAT):
-            raise self.parse_error("invalid nested repetition operator", found[0] + again[0])
-        least, most = _repeat_bounds(found)
+            raise self.syntax_error("invalid nested repetition operator", repeat[0] + again[0])
+        least, most = _repeat_bounds(repeat)
         copies = least if most is None else most
         if not least <= copies <= _MAX_REPEAT:
-            raise self.parse_error("invalid repeat count", found[0])
+            raise self.syntax_error("invalid repeat count", repeat[0])
         self.copied += (len(body) + 1) * max(copies - 1, 0)
         if self.copied > _MAX_INSTRUCTIONS:
-            raise self.parse_error("expression too large")
-        return _repeat_program(body, least, most, greedy=bool(found[5]) == ("U" in self._flags))
+            raise self.syntax_error("expression too large")
+        return _build_repetition_program(body, least, most, greedy=bool(repeat[5]) == ("U" in self._flags))
 
     def _parse_atom(self, depth: int) -> Program:
         if self.consume(r"\("):
@@ -233,17 +233,17 @@ class _RegexParser:
         if test := self._parse_escaped_class():
             return [test]
         literal = self._parse_character()
-        return [self._range_test(literal, literal)]
+        return [self._make_range_predicate(literal, literal)]
 
     def _parse_group(self, depth: int) -> Program:
         outer = self._flags
         if found := self.consume(r"\?([imsU]*)(?:-([imsU]+))?:"):
             self._set_flags(found)
         elif not self.consume(r"\?P?<\w+>") and (found := self.consume(r"\?.?")):
-            raise self.parse_error("invalid or unsupported Perl syntax", "(" + found[0])
+            raise self.syntax_error("invalid or unsupported Perl syntax", "(" + found[0])
         program = self.parse_alternatives(depth + 1)
         if not self.consume(r"\)"):
-            raise self.parse_error("missing closing )")
+            raise self.syntax_error("missing closing )")
         self._flags = outer
         return program
 
@@ -252,7 +252,7 @@ class _RegexParser:
         tests: list[CharacterTest] = []
         while not (tests and self.consume(r"\]")):
             if self.consume(r"\Z"):
-                raise self.parse_error("missing closing ]", self._pattern[start:])
+                raise self.syntax_error("missing closing ]", self._pattern[start:])
             tests.append(
                 self._parse_posix_class() or self._parse_escaped_class() or self._parse_bracket_range()
             )
@@ -264,30 +264,30 @@ class _RegexParser:
         low = self._parse_character()
         high = self._parse_character() if self.consume(r"-(?=[^\]])") else low
         if high < low:
-            raise self.parse_error(_BAD_RANGE, f"{low}-{high}")
-        return self._range_test(low, high)
+            raise self.syntax_error(_BAD_RANGE, f"{low}-{high}")
+        return self._make_range_predicate(low, high)
 
     def _parse_posix_class(self) -> CharacterTest | None:
         if not (found := self.consume(r"\[:(\^?)(\w*):\]")):
             return None
         if found[2] not in _POSIX_CLASSES:
-            raise self.parse_error(_BAD_RANGE, found[0])
-        return self._character_test(
-            _compile_pattern(f"[{_POSIX_CLASSES[found[2]]}]").match, negated=bool(found[1])
+            raise self.syntax_error(_BAD_RANGE, found[0])
+        return self._make_character_predicate(
+            _cached_python_regex(f"[{_POSIX_CLASSES[found[2]]}]").match, negated=bool(found[1])
         )
 
     def _parse_escaped_class(self) -> CharacterTest | None:
         if found := self.consume(r"\\([dswDSW])"):
-            return self._character_test(
-                _compile_pattern(f"[{_PERL_CLASSES[found[1].lower()]}]").match, negated=found[1].isupper()
+            return self._make_character_predicate(
+                _cached_python_regex(f"[{_PERL_CLASSES[found[1].lower()]}]").match, negated=found[1].isupper()
             )
         if not (found := self.consume(r"\\([pP])(?:\{(\^?)(\w*)\}|(.))")):
             return None
         category = found[3] or found[4] or ""
         if not re.fullmatch(_CATEGORY, category):
-            raise self.parse_error(_BAD_RANGE, found[0])
+            raise self.syntax_error(_BAD_RANGE, found[0])
         # This edition of Unicode is the same in every release of Python.
-        return self._character_test(
+        return self._make_character_predicate(
             lambda character: unicodedata.ucd_3_2_0.category(character).startswith(category),
             negated=(found[1] == "P") != bool(found[2]),
         )
@@ -303,19 +303,19 @@ class _RegexParser:
         found = self.consume(r"\\x(?:([0-9a-fA-F]{2})|\{([0-9a-fA-F]{1,8})\})")
         if found and (point := int(found[1] or found[2], 16)) <= sys.maxunicode:
             return chr(point)
-        raise self.parse_error("invalid escape sequence", self._pattern[start : start + 2])
+        raise self.syntax_error("invalid escape sequence", self._pattern[start : start + 2])
 
-    def _range_test(self, low: str, high: str) -> CharacterTest:
-        return self._character_test(lambda character: low <= character <= high, negated=False)
+    def _make_range_predicate(self, low: str, high: str) -> CharacterTest:
+        return self._make_character_predicate(lambda character: low <= character <= high, negated=False)
 
-    def _character_test(self, has: Callable[[str], object], *, negated: bool) -> CharacterTest:
+    def _make_character_predicate(self, has: Callable[[str], object], *, negated: bool) -> CharacterTest:
         if "i" in self._flags:
             return lambda c: any(has(case) for case in (c, c.lower(), c.upper()) if len(case) == 1) != negated
         return lambda character: bool(has(character)) != negated
 
 
 @cache
-def _compile_pattern(syntax: str) -> re.Pattern[str]:
+def _cached_python_regex(syntax: str) -> re.Pattern[str]:
     return re.compile(syntax, re.DOTALL | re.ASCII)
 
 
@@ -326,7 +326,7 @@ def _repeat_bounds(repeat: re.Match[str]) -> tuple[int, int | None]:
     return int(least), None if comma and not most else int(most or least)
 
 
-def _repeat_program(body: Program, least: int, most: int | None, *, greedy: bool) -> Program:
+def _build_repetition_program(body: Program, least: int, most: int | None, *, greedy: bool) -> Program:
     def branch_instruction(more: int, done: int) -> Instruction:
         return (more, done) if greedy else (done, more)
 

@@ -47,7 +47,7 @@ _MISSING_KEY_HINT = (
 
 
 class DeviceRead(Struct, frozen=True):
-    """A value of the field `section` of `device`. Only attributes and capacity have a domain and a name.
+    """A value of a device that a selector reads. Only attributes and capacities have a domain and name.
 
     `value` is printed, a string with quotes. It is None if the device does not have it.
     """
@@ -74,26 +74,26 @@ def _conjuncts(node: Expr) -> list[Expr]:
     """Split `node` into the parts that must all be true. Each part of a `cel.bind` retains the binding."""
     if node.name == "_&&_":
         return [part for operand in node.operands for part in _conjuncts(operand)]
-    if node.is_bind and len(parts := _conjuncts(node.operands[1])) <= _MAX_BOUND_PARTS:
+    if node.is_cel_bind_macro and len(parts := _conjuncts(node.operands[1])) <= _MAX_BOUND_PARTS:
         return [replace(node, operands=(node.operands[0], part), span=part.span) for part in parts]
     return [node]
 
 
 def device_values_read(node: Expr, device: Mapping[str, Value]) -> tuple[DeviceRead, ...]:
     """Return the device's values that `node` names, in the order of the text, without computed keys."""
-    found = []
+    reads = []
     for path in _unique_device_paths(node, device["driver"]):
         match path:
             case [("driver" | "allowMultipleAllocations") as section]:
-                found.append(DeviceRead(section, "", "", _format_value(device[section])))
+                reads.append(DeviceRead(section, "", "", _format_value(device[section])))
             case [section, domain, name, *_] if section in _NOUNS:
                 value = device[section][domain].get(name)
-                found.append(
+                reads.append(
                     DeviceRead(section, domain, name, None if value is None else _format_value(value))
                 )
             case _:
                 continue
-    return tuple(found)
+    return tuple(reads)
 
 
 def _format_value(value: Value) -> str:
@@ -105,7 +105,7 @@ def _format_value(value: Value) -> str:
 
 
 class _Outcome(NamedTuple):
-    """The answer, or the text of the error."""
+    """The result of running a selector (a bool, or the text of its error), and its cost."""
 
     answer: bool | str
     steps: int
@@ -120,7 +120,7 @@ class CompiledSelector:
         self._text = text
         self._tree = tree
         self._closure = compile_tree(tree)
-        self._named_entries = lru_cache(maxsize=_CACHE_SIZE)(partial(referenced_entries, tree))
+        self._named_entries = lru_cache(maxsize=_CACHE_SIZE)(partial(referenced_attrs_and_capacities, tree))
         self._outcomes: dict[str, _Outcome] = {}
 
     def matches(self, view: DeviceView) -> bool:
@@ -145,10 +145,10 @@ class CompiledSelector:
         if outcome is True:
             return None
         try:
-            device = self._relevant_view(view).to_cel_value()
+            device = self._trim_to_referenced_values(view).to_cel_value()
         except SelectorRuntimeError as error:
             return SelectorMismatch(self._text, str(error), ())
-        parts = [] if outcome == _COST_EXCEEDED else self._conjunct_selectors
+        parts = [] if outcome == _COST_EXCEEDED else self._selectors_of_and_parts
         tree = next(
             (part._tree for part in parts if part._cached_outcome(view).answer == outcome), self._tree
         )
@@ -156,22 +156,22 @@ class CompiledSelector:
             self._text[slice(*tree.span)], outcome or None, device_values_read(tree, device)
         )
 
-    def _relevant_view(self, view: DeviceView) -> DeviceView:
+    def _trim_to_referenced_values(self, view: DeviceView) -> DeviceView:
         names = self._named_entries(view.driver)
         return view if names is None else view.restricted_to(*names)
 
     @cached_property
     def is_too_complex(self) -> bool:
-        """Whether the API server would refuse it for its estimated cost."""
+        """Whether the API server would reject the selector for its estimated cost."""
         return estimated_cost(self._tree) > MAX_COST
 
     @cached_property
     def attributes_read(self) -> frozenset[str] | None:
-        """The attributes that it may read; None for any."""
+        """The names of the attributes that the selector may read; None if it may read any."""
         return _referenced_attributes(self._tree)
 
     def _cached_outcome(self, view: DeviceView) -> _Outcome:
-        named = self._relevant_view(view)
+        named = self._trim_to_referenced_values(view)
         key = f"{named.driver!r}{named.shared}{named.attributes}{named.capacity}"
         if (outcome := self._outcomes.get(key)) is None:
             check_for_interrupt()
@@ -197,7 +197,7 @@ class CompiledSelector:
         return f"CEL result of type {name} could not be converted to bool: {reason}"
 
     @cached_property
-    def _conjunct_selectors(self) -> list["CompiledSelector"]:
+    def _selectors_of_and_parts(self) -> list["CompiledSelector"]:
         return [CompiledSelector(self._text, part) for part in _conjuncts(self._tree)]
 
 
@@ -229,8 +229,8 @@ def _unique_device_paths(tree: Expr, driver: str) -> list[_Path]:
     return list(dict.fromkeys(_walk_device_paths(tree, {"device": ()}, driver)))
 
 
-def referenced_entries(tree: Expr, driver: str) -> EntryNames | None:
-    """All entries that the result can depend on. None if the expression uses a map as a whole."""
+def referenced_attrs_and_capacities(tree: Expr, driver: str) -> EntryNames | None:
+    """Return the names of the attributes and capacities that `tree` reads; None if it may read any."""
     names: dict[str, list[str]] = {"attributes": [], "capacity": []}
     for path in _unique_device_paths(tree, driver):
         match path:
@@ -264,7 +264,7 @@ def _walk_device_paths(node: Expr, aliases: _Aliases, driver: str) -> Iterator[_
         yield path
     elif node.operands:
         first, *others = node.operands
-        alias = _device_path_of(first, aliases, driver) if node.is_bind else None
+        alias = _device_path_of(first, aliases, driver) if node.is_cel_bind_macro else None
         if alias is None:
             yield from _walk_device_paths(first, aliases, driver)
         inner = {**aliases, **dict.fromkeys(node.variables, alias)}

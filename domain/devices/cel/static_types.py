@@ -25,11 +25,11 @@ class CelType(Struct, frozen=True):
         return f"{name}({', '.join(map(str, self.parameters))})" if self.parameters else name
 
     @property
-    def size(self) -> int:
-        return 1 + sum(parameter.size for parameter in self.parameters)
+    def node_count(self) -> int:
+        return 1 + sum(parameter.node_count for parameter in self.parameters)
 
     @property
-    def is_variable(self) -> bool:
+    def is_type_variable(self) -> bool:
         return len(self.name) == 1
 
     @property
@@ -39,7 +39,7 @@ class CelType(Struct, frozen=True):
 
 BOOL, INT, STRING, DYN, NULL = map(CelType, ("bool", "int", "string", "dyn", "null_type"))
 UNSET = CelType("unset")
-"""The type of the items of an empty list. It becomes the type that it meets."""
+"""The item type of an empty list, which unifies with any other type."""
 FAULTY = CelType("!error!")
 """The type of a part whose fault is reported already."""
 
@@ -72,7 +72,7 @@ def common_type(a: CelType, b: CelType) -> CelType | None:
 
 def unify(declared: CelType, actual: CelType, bound: dict[str, CelType]) -> bool:
     """Whether `actual` fits `declared`. Notes in `bound` what the variables then stand for."""
-    if declared.is_variable:
+    if declared.is_type_variable:
         common = common_type(bound.get(declared.name, UNSET), actual)
         bound[declared.name] = common or FAULTY
         return common is not None
@@ -85,7 +85,7 @@ def unify(declared: CelType, actual: CelType, bound: dict[str, CelType]) -> bool
 
 
 def substitute_variables(declared: CelType, bound: dict[str, CelType]) -> CelType:
-    if declared.is_variable:
+    if declared.is_type_variable:
         return bound.get(declared.name, UNSET)
     return CelType(
         declared.name, tuple(substitute_variables(parameter, bound) for parameter in declared.parameters)

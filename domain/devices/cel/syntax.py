@@ -21,7 +21,10 @@ class ExprKind(Enum):
 
 
 class Expr(Struct, frozen=True):
-    """A node with its `span` in the text; errors point to `at`. A chain of `&&` or of `||` is one node."""
+    """A node of the syntax tree, with its `span` in the text and the offset `at` for errors.
+
+    A chain of `&&` or of `||` is one node.
+    """
 
     kind: ExprKind
     name: str
@@ -33,11 +36,10 @@ class Expr(Struct, frozen=True):
     variables: tuple[str, ...] = ()
 
     @property
-    def is_bind(self) -> bool:
+    def is_cel_bind_macro(self) -> bool:
         return self.kind is ExprKind.MACRO and self.name == "bind"
 
     def walk(self) -> Iterator["Expr"]:
-        """This node and all below it."""
         pending = [self]
         while pending:
             yield (node := pending.pop())

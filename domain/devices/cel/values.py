@@ -29,7 +29,7 @@ _MAX_VALUE_DEPTH = 32
 
 
 class UInt(int):
-    """An unsigned integer."""
+    """CEL's unsigned integer, as a class of its own."""
 
 
 @dataclass(frozen=True, order=True, slots=True)
@@ -65,8 +65,8 @@ class TypeValue(Struct, frozen=True):
     name: str
 
 
-class ByDomain(dict[str, dict[str, Value]]):
-    """Attributes or capacity. A domain that is missing reads as an empty map, but is not `in` this map."""
+class ValuesByDomain(dict[str, dict[str, Value]]):
+    """A device's attributes or capacities by domain. A missing domain reads as empty, but is not `in` it."""
 
     def __missing__(self, domain: str) -> dict[str, Value]:
         return {}
@@ -85,7 +85,7 @@ TYPE_NAMES: dict[type, str] = {
     bytes: "bytes",
     list: "list",
     dict: "map",
-    ByDomain: "map",
+    ValuesByDomain: "map",
     TypeValue: "type",
     CelOptional: "optional_type",
     CelDuration: "google.protobuf.Duration",
@@ -122,12 +122,12 @@ def checked_uint64(number: float) -> UInt:
 @lru_cache(maxsize=1024)
 def parse_cel_quantity(text: str) -> CelQuantity:
     try:
-        return CelQuantity(int(parse_quantity(text) * NANO), _is_integral(text), text)
+        return CelQuantity(int(parse_quantity(text) * NANO), _is_int64_notation(text), text)
     except ValueError as error:
         raise SelectorRuntimeError(str(error)) from None
 
 
-def _is_integral(text: str) -> bool:
+def _is_int64_notation(text: str) -> bool:
     """Return True by notation, as Quantity.AsInt64 does: for `1.5G`, but not for `1000m` or `1.5Gi`."""
     suffix = text.lstrip("+-.0123456789")
     whole, _, fraction = text.removesuffix(suffix).lstrip("+-0").partition(".")
@@ -158,7 +158,7 @@ def map_key(value: Value) -> Hashable:
 
 
 def checked_map_key(value: Value) -> Hashable:
-    """As map_key, but raises if `value` cannot be a key."""
+    """Return `value` as a dict key. Raises SelectorRuntimeError if its type cannot be a key."""
     if (key := map_key(value)) is None:
         raise SelectorRuntimeError(f"unsupported key type: {type_name(value)}")
     return key
@@ -182,7 +182,7 @@ class CostExceeded(GangerError):
 
 
 class CelRun:
-    """One evaluation. `variables` has `device` at 0, and a macro's variable at its depth in the scope."""
+    """The state of one evaluation: the steps left, and `variables` by scope depth, with `device` at 0."""
 
     __slots__ = ("steps_left", "variables")
 
@@ -195,7 +195,7 @@ class CelRun:
         if self.steps_left < 0:
             raise CostExceeded
 
-    def charge_size(self, value: Value, depth: int = 0) -> Value:
+    def spend_steps_for_size(self, value: Value, depth: int = 0) -> Value:
         """Spend steps for the size of `value`, with all that it contains, and return it."""
         kind = type(value)
         self.steps_left -= 1 + len(value) // CHARACTERS_PER_STEP if kind is str or kind is bytes else 1
@@ -203,7 +203,7 @@ class CelRun:
             raise CostExceeded
         if kind in _PARTS:
             for part in _PARTS[kind](value):
-                self.charge_size(part, depth + 1)
+                self.spend_steps_for_size(part, depth + 1)
         return value
 
 
@@ -212,7 +212,7 @@ Closure: TypeAlias = Callable[[CelRun], Value]
 _PARTS: dict[type, Callable[[Value], list[Value]]] = {
     list: lambda items: items,
     dict: lambda mapping: [*mapping, *mapping.values()],
-    ByDomain: lambda mapping: [*mapping, *mapping.values()],
+    ValuesByDomain: lambda mapping: [*mapping, *mapping.values()],
     CelOptional: lambda optional: [optional.value],
     CelUrl: lambda url: [url.host, url.path, url.query],
     Semver: lambda version: version.prerelease,

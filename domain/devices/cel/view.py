@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from ganger.domain.devices.cel.errors import SelectorRuntimeError
 from ganger.domain.devices.cel.semver import parse_semver
-from ganger.domain.devices.cel.values import INT_RANGE, ByDomain, Value, parse_cel_quantity
+from ganger.domain.devices.cel.values import INT_RANGE, Value, ValuesByDomain, parse_cel_quantity
 from ganger.domain.kube.quantities import canonical_quantity
 
 _CLASSES = {"string": str, "int": int, "bool": bool, "version": str}
@@ -41,9 +41,9 @@ class DeviceView(Struct, frozen=True):
 
     def _group_by_domain(
         self, noun: str, entries: Mapping[str, Any], read: Callable[[Any], Value]
-    ) -> ByDomain:
+    ) -> ValuesByDomain:
         """Group `entries` by domain. A short name is in the driver's domain; its long form wins over it."""
-        domains = ByDomain()
+        domains = ValuesByDomain()
         for qualified in sorted(entries):
             domain, _, name = qualified.rpartition("/")
             values = domains.setdefault(domain or self.driver, {})
@@ -56,7 +56,7 @@ class DeviceView(Struct, frozen=True):
 
 
 def device_view(driver: str, device: Mapping[str, Any]) -> DeviceView:
-    """The view of an entry of a ResourceSlice's `spec.devices`."""
+    """Wrap an entry of a ResourceSlice's `spec.devices` for the evaluation of selectors."""
     shared = device.get("allowMultipleAllocations") is True
     return DeviceView(driver, shared, device.get("attributes") or {}, device.get("capacity") or {})
 

@@ -26,7 +26,7 @@ class NodeResourcesBalancedAllocation(UsageScore):
         points: Points = 50 + ((50 + after - before) >> 1)
         return points
 
-    def points_at(self, load: ScoreInputAt, profile: Profile) -> int:
+    def score_single_node(self, load: ScoreInputAt, profile: Profile) -> int:
         if not (load.requested_cpu or load.requested_memory):
             return 0
         before = _balance_score_at(load, load.used_cpu, load.used_memory)
@@ -37,11 +37,12 @@ class NodeResourcesBalancedAllocation(UsageScore):
 
 
 def _balance_scores(load: ScoreInput) -> NDArray[np.int64]:
-    """100 less half of what lies between the utilisations in percent, before and after, shape (2, n); 100
-    where a node lacks cpu or memory.
+    """Score how evenly cpu and memory are used, before and after the Pod: shape (2, n).
 
     The operations are those of Kubernetes in floating point, in its order, since their result is cut: what
     comes out just below a whole number loses a point.
+
+    A score is 100 less half the gap between the two percentages; 100 where a node lacks one of them.
     """
     cpu, memory = np.minimum(to_float_array(load.used) / to_float_array(load.divisor)[:, np.newaxis], 1)
     deviation: NDArray[np.float64] = np.abs((cpu - memory) / 2) * load.both

@@ -45,7 +45,7 @@ def with_gpu_packing(profile: Profile) -> Profile:
     )
 
 
-def points(usage: NodeUsage, shape: PodShape, rows: Rows | slice, placed: Points | int = 0) -> Points:
+def packing_scores(usage: NodeUsage, shape: PodShape, rows: Rows | slice, placed: Points | int = 0) -> Points:
     """The points of `rows` for one more Pod of `shape`, once `placed` others are there."""
     gpu_requests = usage.request_vector(shape).gpus
     if not gpu_requests:
@@ -56,12 +56,11 @@ def points(usage: NodeUsage, shape: PodShape, rows: Rows | slice, placed: Points
     return found
 
 
-def points_at(usage: NodeUsage, shape: PodShape, row: int) -> int:
-    """`points` of one node, without arrays."""
-    asked = usage.request_vector(shape).gpus
-    if not asked:
+def packing_score_of_node(usage: NodeUsage, shape: PodShape, row: int) -> int:
+    gpu_requests = usage.request_vector(shape).gpus
+    if not gpu_requests:
         return int(not usage.columns.has_gpus[row])
     free: int = sum(
-        max(usage.allocatable.item(each, row) - usage.used.item(each, row), 0) for each, _ in asked
+        max(usage.allocatable.item(each, row) - usage.used.item(each, row), 0) for each, _ in gpu_requests
     )
     return _MAX_POINTS - min(free, _MAX_POINTS)

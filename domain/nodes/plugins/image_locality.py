@@ -30,7 +30,9 @@ class ImageLocality(FactsScore):
         for image in shape.images:
             for row, sizes in _images_by_row(columns):
                 if image in sizes:
-                    present[row] = present.get(row, 0) + columns.images.scaled_size(sizes[image], image)
+                    present[row] = present.get(row, 0) + columns.images.size_times_node_share(
+                        sizes[image], image
+                    )
         points = np.zeros(len(columns), dtype=np.int64)
         most = _MAX_PER_IMAGE * len(shape.images)
         for row, size in present.items():
@@ -41,5 +43,4 @@ class ImageLocality(FactsScore):
 
 
 def _images_by_row(columns: NodeColumns) -> Iterator[tuple[int, dict[str, int]]]:
-    """The images of nodes that report any, with the row of each."""
     return ((row, columns.facts[row].images) for row in columns.stocked)

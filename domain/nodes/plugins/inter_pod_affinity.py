@@ -13,7 +13,7 @@ from ganger.domain.kube.pod_affinity import Peer, PodTerm, term_selects_peer
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_columns import Mask, Points, Rows
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, PodOnNode, TopologyFilter
-from ganger.domain.nodes.plugins.score_plugin import TopologyScore, normalize_with
+from ganger.domain.nodes.plugins.score_plugin import TopologyScore, normalize_scores_with
 from ganger.domain.nodes.topology_counts import DomainCounts, TopologyCounts
 from ganger.domain.nodes.verdict import FilterVerdict
 
@@ -31,7 +31,6 @@ class InterPodAffinity(TopologyFilter, TopologyScore):
     weight = "inter_pod_affinity"
 
     def explain(self, shape: PodShape, cluster: ClusterFacts) -> Iterator[str | Phrase]:
-        """Describe the Pod's required terms, then a running Pod whose anti-affinity matches it."""
         peer = shape.peer
         if peer is None:
             return
@@ -54,25 +53,28 @@ class InterPodAffinity(TopologyFilter, TopologyScore):
         """The nodes that are ruled out by the affinity and anti-affinity that are required, in that order,
         and then by the anti-affinity of Pods that run."""
         far = ~_nodes_meeting_affinity(counts, size)
-        avoided = _nodes_with_any_match(counts.avoided, size) & ~far
-        repelled = _nodes_with_any_match(counts.repelled.values(), size) & ~far & ~avoided
+        avoided = _nodes_near_matching_pods(counts.avoided, size) & ~far
+        repelled = _nodes_near_matching_pods(counts.repelled.values(), size) & ~far & ~avoided
         return FilterVerdict(
             self.name,
             {AFFINITY_UNMET: far, ANTI_AFFINITY_UNMET: avoided, EXISTING_ANTI_AFFINITY: repelled},
             far,
         )
 
-    def remove_refused(self, nodes: Mask, counts: TopologyCounts) -> None:
+    def exclude_refused_nodes(self, nodes: Mask, counts: TopologyCounts) -> None:
         if counts.needed:
             nodes &= _nodes_meeting_affinity(counts, len(nodes))
         for tally in (*counts.avoided, *counts.repelled.values()):
             nodes &= tally.by_node <= 0
 
     def allows_node(self, row: int, counts: TopologyCounts) -> bool:
-        if any(tally.count_at(row) > 0 for tally in (*counts.avoided, *counts.repelled.values())):
+        if any(tally.count_in_domain_of(row) > 0 for tally in (*counts.avoided, *counts.repelled.values())):
             return False
-        begins = _is_first_of_series(counts)
-        return all(tally.domains[row] >= 0 if begins else tally.count_at(row) > 0 for tally in counts.needed)
+        begins = _is_first_self_affine_pod(counts)
+        return all(
+            tally.domains[row] >= 0 if begins else tally.count_in_domain_of(row) > 0
+            for tally in counts.needed
+        )
 
     def make_scorer(self, counts: TopologyCounts, rows: Rows) -> Callable[[], Points | None]:
         """Return a scorer that gives 0 to the least preferred of the nodes, and 100 to the most.
@@ -87,7 +89,7 @@ class InterPodAffinity(TopologyFilter, TopologyScore):
             liked = np.zeros(len(rows), dtype=np.int64)
             for tally in counts.preferred_counts.values():
                 liked += tally.by_node.take(rows)
-            return normalize_with(liked, _normalize_scores)
+            return normalize_scores_with(liked, _normalize_scores)
 
         return points
 
@@ -117,20 +119,21 @@ def _pod_term_text(term: PodTerm) -> str:
 def _nodes_meeting_affinity(counts: TopologyCounts, size: int) -> Mask:
     """Return the nodes that meet the required affinity, or that may get the first Pod of a series."""
     fit = np.ones(size, dtype=np.bool_)
-    begins = _is_first_of_series(counts)
+    begins = _is_first_self_affine_pod(counts)
     for tally in counts.needed:
         fit &= (tally.domains >= 0) if begins else (tally.by_node > 0)
     return fit
 
 
-def _is_first_of_series(counts: TopologyCounts) -> bool:
-    """Whether the Pod is the first of a series: while no Pod that it requires is in any domain, one that
-    would be near itself may go wherever there are the labels."""
+def _is_first_self_affine_pod(counts: TopologyCounts) -> bool:
+    """Return whether the Pod matches its own required affinity, and no matching Pod is placed yet.
+
+    Such a first Pod of a series may go to any node that has the topology labels.
+    """
     return counts.first and not any(tally.by_domain.any() for tally in counts.needed)
 
 
-def _nodes_with_any_match(tallies: Iterable[DomainCounts], size: int) -> Mask:
-    """Return the nodes whose domain has a positive count in one of `tallies`."""
+def _nodes_near_matching_pods(tallies: Iterable[DomainCounts], size: int) -> Mask:
     some = np.zeros(size, dtype=np.bool_)
     for tally in tallies:
         some |= tally.by_node > 0

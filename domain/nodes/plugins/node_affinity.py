@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 import numpy as np
 
-from ganger.domain.kube.label_difference import LabelDifference, find_label_difference
+from ganger.domain.kube.label_difference import LabelDifference, find_unmet_node_labels
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.node_selectors import (
     NODE_NAME_FIELD,
@@ -21,7 +21,11 @@ from ganger.domain.kube.node_selectors import (
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.nodes.node_columns import Mask, NodeColumns, Points
-from ganger.domain.nodes.node_selection import nodes_matching_any_term, nodes_matching_term, selected_nodes
+from ganger.domain.nodes.node_selection import (
+    nodes_matching_any_term,
+    nodes_matching_term,
+    nodes_selected_by_pod,
+)
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, NodeFilter, NodeTrait
 from ganger.domain.nodes.plugins.score_plugin import FactsScore
 
@@ -38,7 +42,6 @@ class NodeAffinityPlugin(NodeFilter, FactsScore):
     weight = "node_affinity"
 
     def rules_out(self, node: NodeFacts, shape: PodShape) -> bool:
-        """Whether `node` lacks a selected label or meets no required term."""
         for key, value in shape.node_selector:
             if node.labels.get(key) != value:
                 return True
@@ -47,7 +50,7 @@ class NodeAffinityPlugin(NodeFilter, FactsScore):
             and not nodes_matching_any_term(NodeColumns((node,)), shape.required)[0]
         )
 
-    def blocking_trait(self, node: NodeFacts, shape: PodShape) -> NodeTrait | None:
+    def describe_blocking_trait(self, node: NodeFacts, shape: PodShape) -> NodeTrait | None:
         """Return the first selected label that `node` lacks, or that it meets no required term."""
         for key, value in shape.node_selector:
             if key not in node.labels:
@@ -57,14 +60,14 @@ class NodeAffinityPlugin(NodeFilter, FactsScore):
         return NodeTrait("does", "not match its node affinity") if self.rules_out(node, shape) else None
 
     def refused_nodes(self, columns: NodeColumns, shape: PodShape) -> Mask:
-        return ~selected_nodes(columns, shape)
+        return ~nodes_selected_by_pod(columns, shape)
 
     def prefilter_node_names(self, shape: PodShape) -> frozenset[str] | None:
         """The nodes that required terms name, if every term is about names; else None.
 
         Empty if no term can be met, whatever nodes there are: they contradict themselves.
         """
-        names = [_node_names_in(term) for term in shape.required or ()]
+        names = [_node_names_allowed_by(term) for term in shape.required or ()]
         if not names or None in names:
             return None
         return frozenset[str]().union(*filter(None, names))
@@ -83,7 +86,7 @@ class NodeAffinityPlugin(NodeFilter, FactsScore):
 
     def explain(self, shape: PodShape, cluster: ClusterFacts) -> Iterator[str]:
         """Describe the required labels and their values on nodes; only the lacking ones if no node fits."""
-        if (difference := find_label_difference(shape, cluster.nodes)) is not None:
+        if (difference := find_unmet_node_labels(shape, cluster.nodes)) is not None:
             yield "; ".join(
                 _describe_missing_label(difference, one, cluster.nodes)
                 for one in difference.lacked[:_MAX_LISTED]
@@ -119,7 +122,7 @@ def _describe_missing_label(
     return f"{which} has the label {text}"
 
 
-def _node_names_in(term: SelectorTerm) -> frozenset[str] | None:
+def _node_names_allowed_by(term: SelectorTerm) -> frozenset[str] | None:
     """The names that `term` allows; None if it is not about names."""
     pins = [
         frozenset(field.values)

@@ -16,10 +16,9 @@ class NodeName(NodeFilter):
     reason = "node(s) didn't match the requested node name"
 
     def rules_out(self, node: NodeFacts, shape: PodShape) -> bool:
-        """Whether the Pod names another node."""
         return shape.node_name is not None and shape.node_name != node.name
 
     def refused_nodes(self, columns: NodeColumns, shape: PodShape) -> Mask:
         if shape.node_name is None:
             return np.zeros(len(columns), dtype=np.bool_)
-        return ~columns.mask([shape.node_name])
+        return ~columns.mask_of_names([shape.node_name])

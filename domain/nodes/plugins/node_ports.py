@@ -21,16 +21,14 @@ class NodePorts(UsageFilter):
     cause = "ports"
 
     def explain(self, shape: PodShape, cluster: ClusterFacts) -> Iterator[str]:
-        """Describe the host ports that the Pod requests."""
         ports = [f"{port.protocol} {port.port}" for port in shape.host_ports]
         yield f"it needs the host {by_count(len(ports), 'port', 'ports')} {first_few(ports)}"
 
     def verdict(self, usage: NodeUsage, shape: PodShape) -> FilterVerdict:
-        """The nodes where a wanted host port is taken."""
         return FilterVerdict(
-            self.name, {REASON: usage.port_conflicts(shape)}, np.zeros(len(usage), dtype=np.bool_)
+            self.name, {REASON: usage.nodes_with_port_conflict(shape)}, np.zeros(len(usage), dtype=np.bool_)
         )
 
-    def remove_refused(self, nodes: Mask, usage: NodeUsage, shape: PodShape) -> None:
+    def exclude_refused_nodes(self, nodes: Mask, usage: NodeUsage, shape: PodShape) -> None:
         if shape.host_ports:
-            nodes &= ~usage.port_conflicts(shape)
+            nodes &= ~usage.nodes_with_port_conflict(shape)

@@ -37,7 +37,7 @@ class NodeResourcesFit(UsageFilter, UsageScore):
     weight = "node_resources_fit"
 
     def rules_out(self, node: NodeFacts, shape: PodShape) -> bool:
-        """Whether `node` as a whole is too small."""
+        """Return whether `node` is too small for the Pod even when empty."""
         allocatable = node.allocatable
         if int(allocatable.get(PODS, 0)) < 1:
             return True
@@ -66,7 +66,7 @@ class NodeResourcesFit(UsageFilter, UsageScore):
             reasons[insufficient_text(resource)] = unresolvable = np.ones(len(usage), dtype=np.bool_)
         return FilterVerdict(self.name, reasons, unresolvable)
 
-    def remove_refused(self, nodes: Mask, usage: NodeUsage, shape: PodShape) -> None:
+    def exclude_refused_nodes(self, nodes: Mask, usage: NodeUsage, shape: PodShape) -> None:
         ask = usage.request_vector(shape)
         if ask.unknown:
             nodes[:] = False
@@ -100,7 +100,7 @@ class NodeResourcesFit(UsageFilter, UsageScore):
         mean: AmountArray = (total + half) // np.maximum(weights, 1)
         return mean
 
-    def points_at(self, load: ScoreInputAt, profile: Profile) -> int | None:
+    def score_single_node(self, load: ScoreInputAt, profile: Profile) -> int | None:
         """Score one node by the default strategy; None if `profile` has another."""
         if not _uses_default_strategy(profile):
             return None
@@ -110,7 +110,7 @@ class NodeResourcesFit(UsageFilter, UsageScore):
 
 
 def _nodes_short_of_resource(usage: NodeUsage, column: int, amount: int) -> Mask:
-    short: Mask = usage.nodes_limited_by(column) & (usage.free(column) < amount)
+    short: Mask = usage.nodes_enforcing_resource(column) & (usage.free(column) < amount)
     return short
 
 
@@ -134,7 +134,7 @@ def _resource_score(allocatable: AmountArray, asked: AmountArray, profile: Profi
     percent = np.minimum(asked, allocatable) * 100 // np.maximum(allocatable, 1)
     utilization: NDArray[np.int64] = percent.astype(np.int64)
     if profile.strategy == REQUESTED_TO_CAPACITY_RATIO:
-        return _interpolate_curve(profile.curve).take(utilization)
+        return _scores_by_utilization(profile.curve).take(utilization)
     return utilization
 
 
@@ -144,7 +144,7 @@ def _percent_left(allocatable: AmountArray, asked: AmountArray, divisor: AmountA
 
 
 @lru_cache(maxsize=64)
-def _interpolate_curve(points: tuple[CurvePoint, ...]) -> NDArray[np.int64]:
+def _scores_by_utilization(points: tuple[CurvePoint, ...]) -> NDArray[np.int64]:
     """The scores for 0 to 100 percent: level before the first point and after the last."""
     scores = np.full(101, points[-1].score * _SCALE, dtype=np.int64)
     scores[: points[0].utilization + 1] = points[0].score * _SCALE

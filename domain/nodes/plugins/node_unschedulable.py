@@ -20,7 +20,6 @@ class NodeUnschedulable(NodeFilter):
     node_is = "cordoned"
 
     def rules_out(self, node: NodeFacts, shape: PodShape) -> bool:
-        """Whether `node` is cordoned and the Pod does not tolerate that."""
         return node.unschedulable and not is_taint_tolerated(CORDON, shape.tolerations)
 
     def refused_nodes(self, columns: NodeColumns, shape: PodShape) -> Mask:

@@ -97,7 +97,7 @@ class NodeFilter(Filter):
     def rules_out(self, node: NodeFacts, shape: PodShape) -> bool:
         """Whether `node` is refused for Pods of `shape`. Equal arguments must give equal answers."""
 
-    def blocking_trait(self, node: NodeFacts, shape: PodShape) -> NodeTrait | None:
+    def describe_blocking_trait(self, node: NodeFacts, shape: PodShape) -> NodeTrait | None:
         """Return the property of `node` that blocks the Pod; None if there is none."""
         return (
             NodeTrait("is", self.node_is or f"refused by {self.name}")
@@ -129,7 +129,7 @@ class UsageFilter(Filter):
         """The refused nodes with the reasons."""
 
     @abstractmethod
-    def remove_refused(self, nodes: Mask, usage: NodeUsage, shape: PodShape) -> None:
+    def exclude_refused_nodes(self, nodes: Mask, usage: NodeUsage, shape: PodShape) -> None:
         """Clear in the mask `nodes` those that `verdict` refuses."""
 
 
@@ -144,7 +144,7 @@ class TopologyFilter(Filter):
         """Return which of the `size` nodes are refused, with the reasons."""
 
     @abstractmethod
-    def remove_refused(self, nodes: Mask, counts: TopologyCounts) -> None:
+    def exclude_refused_nodes(self, nodes: Mask, counts: TopologyCounts) -> None:
         """Clear in the mask `nodes` those that `verdict` refuses."""
 
     @abstractmethod

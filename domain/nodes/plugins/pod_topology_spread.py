@@ -13,7 +13,7 @@ from ganger.domain.kube.node_selectors import selector_text
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_columns import Mask, Points, Rows
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, TopologyFilter
-from ganger.domain.nodes.plugins.score_plugin import TopologyScore, normalize_with
+from ganger.domain.nodes.plugins.score_plugin import TopologyScore, normalize_scores_with
 from ganger.domain.nodes.topology_counts import HOSTNAME, SpreadCounts, TopologyCounts
 from ganger.domain.nodes.verdict import FilterVerdict
 
@@ -32,7 +32,6 @@ class PodTopologySpread(TopologyFilter, TopologyScore):
     weight = "pod_topology_spread"
 
     def explain(self, shape: PodShape, cluster: ClusterFacts) -> Iterator[str]:
-        """Describe the Pod's hard spread constraints."""
         for constraint in shape.spread:
             if constraint.hard:
                 yield (
@@ -53,7 +52,7 @@ class PodTopologySpread(TopologyFilter, TopologyScore):
             uneven |= left & ~lacking & _nodes_over_max_skew(spread)
         return FilterVerdict(self.name, {REASON: uneven, UNLABELLED: unlabelled}, unlabelled)
 
-    def remove_refused(self, nodes: Mask, counts: TopologyCounts) -> None:
+    def exclude_refused_nodes(self, nodes: Mask, counts: TopologyCounts) -> None:
         for spread in counts.hard:
             nodes &= ~_nodes_over_max_skew(spread)
 
@@ -94,8 +93,8 @@ def _nodes_over_max_skew(spread: SpreadCounts) -> Mask:
 def _domains_over_max_skew(spread: SpreadCounts) -> Mask:
     """Return whether the Pod would exceed `maxSkew` in each domain; a last True stands for no domain."""
     constraint, tally = spread.constraint, spread.tally
-    found = tally.by_domain.take(spread.eligible)
-    fewest = 0 if len(found) < constraint.least_domains else int(found.min(initial=2**62))
+    pod_counts = tally.by_domain.take(spread.eligible)
+    fewest = 0 if len(pod_counts) < constraint.least_domains else int(pod_counts.min(initial=2**62))
     crowded = np.ones(tally.size + 1, dtype=np.bool_)
     np.greater(tally.by_domain + (spread.own - fewest), constraint.max_skew, out=crowded[:-1])
     return crowded
@@ -106,7 +105,7 @@ def _spread_scores(counts: TopologyCounts, compared: Rows, weights: list[float])
     crowding = np.zeros(len(compared))
     for spread, weight in zip(counts.soft, weights, strict=True):
         crowding += spread.tally.by_node.take(compared) * weight + (spread.constraint.max_skew - 1)
-    return normalize_with(np.floor(crowding + 0.5).astype(np.int64), _normalize_scores)
+    return normalize_scores_with(np.floor(crowding + 0.5).astype(np.int64), _normalize_scores)
 
 
 def _normalize_scores(crowding: Points, least: int, most: int) -> Points:

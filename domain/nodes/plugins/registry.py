@@ -84,13 +84,11 @@ QUEUEING_HINTS = tuple(
 _BY_NAME: dict[str, Filter] = {each.name: each for each in DEFAULT_FILTERS}
 
 
-def claim_plugins(profile: Profile) -> list[ClaimPlugin[Any]]:
-    """The plugins about volumes and devices that are on in `profile`."""
+def enabled_claim_plugins(profile: Profile) -> list[ClaimPlugin[Any]]:
     return [plugin for plugin in CLAIM_PLUGINS if profile.has_filter(plugin.name)]
 
 
-def any_reads_pod_labels(added: Iterable[str]) -> bool:
-    """Whether one of the `added` plugins of other packages reads labels of Pods."""
+def any_plugin_reads_pod_labels(added: Iterable[str]) -> bool:
     return any((found := _try_load_plugin(name)) is not None and found.reads_labels for name in added)
 
 

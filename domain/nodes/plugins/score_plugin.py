@@ -76,7 +76,7 @@ class UsageScore(Score):
         """The points of n nodes, shape (n,)."""
 
     @abstractmethod
-    def points_at(self, load: ScoreInputAt, profile: Profile) -> int | None:
+    def score_single_node(self, load: ScoreInputAt, profile: Profile) -> int | None:
         """Return the points of one node; None if only `points` can compute them."""
 
 
@@ -94,7 +94,7 @@ class TopologyScore(Score):
 Numbers = NDArray[np.int64]
 
 
-def normalize_with(raw: Numbers, score: Callable[[Numbers, int, int], Numbers]) -> Numbers:
+def normalize_scores_with(raw: Numbers, score: Callable[[Numbers, int, int], Numbers]) -> Numbers:
     """Return `score(raw, least, most)`, through a lookup table if the range of `raw` is small."""
     if len(raw) == 0:
         return raw

@@ -19,7 +19,7 @@ from ganger.domain.kube.taints import (
 )
 from ganger.domain.kube.wording import compress_names, first_few
 from ganger.domain.nodes.node_columns import Mask, NodeColumns, Points
-from ganger.domain.nodes.node_selection import has_untolerated_taint, untolerated_nodes
+from ganger.domain.nodes.node_selection import has_untolerated_taint, nodes_with_untolerated_taint
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, NodeFilter, NodeTrait
 from ganger.domain.nodes.plugins.score_plugin import FactsScore
 
@@ -41,14 +41,13 @@ class TaintToleration(NodeFilter, FactsScore):
     if_alike = 100
 
     def rules_out(self, node: NodeFacts, shape: PodShape) -> bool:
-        """Whether `node` has a NoSchedule or NoExecute taint that the Pod does not tolerate."""
         return bool(node.taints) and has_untolerated_taint(node.taints, shape)
 
-    def blocking_trait(self, node: NodeFacts, shape: PodShape) -> NodeTrait | None:
-        return untolerated_taints_trait(node, shape.tolerations)
+    def describe_blocking_trait(self, node: NodeFacts, shape: PodShape) -> NodeTrait | None:
+        return describe_untolerated_taints(node, shape.tolerations)
 
     def refused_nodes(self, columns: NodeColumns, shape: PodShape) -> Mask:
-        return untolerated_nodes(columns, shape)
+        return nodes_with_untolerated_taint(columns, shape)
 
     def raw_scores(self, columns: NodeColumns, shape: PodShape) -> Points:
         """Count the PreferNoSchedule taints of each node that the Pod does not tolerate."""
@@ -82,7 +81,7 @@ class TaintToleration(NodeFilter, FactsScore):
             yield f"it does not tolerate {len(most_first) - _MAX_LISTED} more taints"
 
 
-def untolerated_taints_trait(node: NodeFacts, tolerations: Sequence[Toleration]) -> NodeTrait | None:
+def describe_untolerated_taints(node: NodeFacts, tolerations: Sequence[Toleration]) -> NodeTrait | None:
     """Describe the untolerated taints of `node`, if any. A cordon's is left to NodeUnschedulable."""
     keys = {
         taint.key: taint

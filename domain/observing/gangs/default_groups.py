@@ -16,7 +16,7 @@ from ganger.domain.observing.journal import Journal
 from ganger.domain.workloads.trimming.trimmed_objects import TrimmedPod, TrimmedPodSpec, TrimmedPodStatus
 
 
-def group_of_job_pod(pod: TrimmedPod) -> str | None:
+def pod_group_key_of_job_pod(pod: TrimmedPod) -> str | None:
     """The key of the PodGroup that the Pod of a Job names; None for any other Pod."""
     own = pod.spec.scheduling_group
     if own is None or not own.pod_group_name or pod.spec.workload_ref is not None:
@@ -26,15 +26,15 @@ def group_of_job_pod(pod: TrimmedPod) -> str | None:
 
 
 class DefaultGroups:
-    """The keys of the default groups. `groups` are the keys and manifests of the PodGroups so far."""
+    """Tracks the PodGroups that a Job gets by default. `groups` are the keys and manifests so far."""
 
     def __init__(self, journal: Journal, groups: Iterable[tuple[str, bytes]]) -> None:
-        self._keys = {key for key, body in groups if _is_default_group(body)}
-        self._early = journal.open("podsBeforeGroup", str, TrimmedPod)
+        self._keys = {key for key, body in groups if _is_default_group_of_job(body)}
+        self._early = journal.open_dict("podsBeforeGroup", str, TrimmedPod)
         """The Pods of Jobs whose PodGroup is not there."""
         self._early_in: dict[str | None, set[str]] = {}
         for key, pod in self._early.items():
-            self._early_in.setdefault(group_of_job_pod(pod), set()).add(key)
+            self._early_in.setdefault(pod_group_key_of_job_pod(pod), set()).add(key)
 
     def __contains__(self, key: str | None) -> bool:
         return key in self._keys
@@ -42,7 +42,7 @@ class DefaultGroups:
     def put_group(self, key: str, body: bytes) -> list[TrimmedPod]:
         """Record a PodGroup. If it is a default one, return its Pods that were seen before it."""
         early = [pod for name in sorted(self._early_in.pop(key, ())) if (pod := self._early.pop(name))]
-        if not _is_default_group(body):
+        if not _is_default_group_of_job(body):
             self._keys.discard(key)
             return []
         self._keys.add(key)
@@ -51,8 +51,7 @@ class DefaultGroups:
     def drop_group(self, key: str) -> None:
         self._keys.discard(key)
 
-    def put_early_pod(self, key: str, pod: TrimmedPod) -> None:
-        """Store the gang-related fields of a Pod that was seen before its PodGroup."""
+    def store_pod_seen_before_group(self, key: str, pod: TrimmedPod) -> None:
         spec = TrimmedPodSpec(
             node_name=pod.spec.node_name,
             node_selector=pod.spec.node_selector,
@@ -64,19 +63,19 @@ class DefaultGroups:
             metadata=pod.metadata, spec=spec, status=TrimmedPodStatus(phase=pod.status.phase)
         )
         if self._early.get(key) != trimmed:
-            self.drop_pod(key)
+            self.forget_early_pod(key)
             self._early[key] = trimmed
-            self._early_in.setdefault(group_of_job_pod(pod), set()).add(key)
+            self._early_in.setdefault(pod_group_key_of_job_pod(pod), set()).add(key)
 
-    def drop_pod(self, key: str) -> None:
+    def forget_early_pod(self, key: str) -> None:
         if (pod := self._early.pop(key)) is not None:
-            group = group_of_job_pod(pod)
+            group = pod_group_key_of_job_pod(pod)
             self._early_in[group].remove(key)
             if not self._early_in[group]:
                 del self._early_in[group]
 
 
-def _is_default_group(body: bytes) -> bool:
+def _is_default_group_of_job(body: bytes) -> bool:
     """Whether a Job controls this PodGroup, and it has the basic policy and asks for nothing else."""
     if b'"basic"' not in body:
         return False
@@ -119,10 +118,10 @@ class WorkloadGroups:
     """Derives PodGroups from 1.35's Workloads. Its methods return the groups that a change affects."""
 
     def __init__(self, journal: Journal) -> None:
-        self._workloads = journal.open("alphaWorkloads", str, dict[str, Any])
-        self._gangs = journal.open("alphaGangs", str, _NamedGang)
+        self._workloads = journal.open_dict("alphaWorkloads", str, dict[str, Any])
+        self._gangs = journal.open_dict("alphaGangs", str, _NamedGang)
         """The gangs that Pods name, by the key of their PodGroup."""
-        self._gang_of = journal.open("alphaGangOf", str, str)
+        self._gang_of = journal.open_dict("alphaGangOf", str, str)
         self._pods: dict[str, set[str]] = {}
         for pod, gang in self._gang_of.items():
             self._pods.setdefault(gang, set()).add(pod)

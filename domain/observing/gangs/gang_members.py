@@ -11,7 +11,7 @@ from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.observing.gangs.leaders import Leader, to_leader
 from ganger.domain.observing.journal import Journal
 from ganger.domain.state.objects import TERMINAL_PHASES
-from ganger.domain.workloads.gang_systems.labelled import Labelled
+from ganger.domain.workloads.gang_systems.labelled import PodLabelGangAdapter
 from ganger.domain.workloads.gang_systems.registry import ADAPTERS
 from ganger.domain.workloads.read_kinds.field_selection import controlling_owner
 from ganger.domain.workloads.trimming.required_topologies import (
@@ -52,8 +52,8 @@ class GangMember(msgspec.Struct, frozen=True, array_like=True, gc=False):
     declines_gang: bool = False
 
     @property
-    def without_created(self) -> "GangMember":
-        """This member without its creation time, and so equal for all Pods of its template."""
+    def without_creation_time(self) -> "GangMember":
+        """A copy that is equal for all Pods of one template."""
         return msgspec.structs.replace(self, created="") if self.created else self
 
     @property
@@ -62,7 +62,7 @@ class GangMember(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     @property
     def was_placed(self) -> bool:
-        """Whether it has got a node, and was not taken from it."""
+        """Whether the Pod has got a node, and was not taken from it."""
         return self.succeeded or self.failed or (self.is_bound and not self.is_terminating)
 
     @property
@@ -71,7 +71,6 @@ class GangMember(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 def is_ganger_scheduler(scheduler: str | None, schedules: Sequence[str]) -> bool:
-    """Whether a Pod with this `schedulerName` is for ganger."""
     return (scheduler or DEFAULT_SCHEDULER) in (schedules or (_ASSUMED_SCHEDULER,))
 
 
@@ -115,7 +114,9 @@ def to_gang_member(pod: TrimmedPod, group: str | None, schedules: Sequence[str])
     adapter = None if is_bound else next((each for each in ADAPTERS if each.gang_name_of(pod)), None)
     minimum = 1 if adapter is None else (gang := adapter.gang_implied_by(pod)) and gang.minimum
     if not ours:
-        return GangMember(group, owner, False, minimum or None, isinstance(adapter, Labelled), owner_uid)
+        return GangMember(
+            group, owner, False, minimum or None, isinstance(adapter, PodLabelGangAdapter), owner_uid
+        )
     return GangMember(
         group,
         owner,
@@ -130,7 +131,7 @@ def to_gang_member(pod: TrimmedPod, group: str | None, schedules: Sequence[str])
         required=required_topologies(pod),
         names_no_gang=not is_bound and adapter is None,
         leader=None if is_bound or is_terminating else to_leader(pod),
-        declines_gang=metadata.declines_gang,
+        declines_gang=metadata.opts_out_of_gang,
     )
 
 
@@ -138,19 +139,19 @@ class GangMembers:
     """The members of all gangs. Equal ones are grouped, so that no lookup is slower for a larger gang."""
 
     def __init__(self, journal: Journal) -> None:
-        self._members = journal.open("gangMembers", str, GangMember)
-        self._left = journal.open("leftGang", str, bool)
+        self._members = journal.open_dict("gangMembers", str, GangMember)
+        self._left = journal.open_dict("leftGang", str, bool)
         """The Pods that name a gang, but belong to an earlier run of it."""
         self._pods: dict[str, dict[GangMember, set[str]]] = {}
         self._by_owner: dict[str, set[GangMember]] = {}
         for pod, member in self._members.items():
-            self._index(pod, member)
+            self._add_to_indexes(pod, member)
 
     def __iter__(self) -> Iterator[str]:
         """The groups that have members."""
         return iter(self._pods)
 
-    def pods_by_member(self, group: str) -> Mapping[GangMember, set[str]]:
+    def pod_keys_by_member(self, group: str) -> Mapping[GangMember, set[str]]:
         """Return the keys of the Pods of `group`, grouped by equal members without creation times."""
         return self._pods.get(group, {})
 
@@ -160,10 +161,10 @@ class GangMembers:
     def groups_of_owner(self, owner_uid: str) -> set[str]:
         return {each.group for each in self._by_owner.get(owner_uid, ())}
 
-    def has_pending(self, group: str) -> bool:
-        return any(each.is_pending for each in self.pods_by_member(group))
+    def has_pending_member(self, group: str) -> bool:
+        return any(each.is_pending for each in self.pod_keys_by_member(group))
 
-    def has_left(self, pod: str) -> bool:
+    def is_from_earlier_run(self, pod: str) -> bool:
         return pod in self._left
 
     def put(self, pod: str, member: GangMember | None) -> list[str]:
@@ -175,25 +176,28 @@ class GangMembers:
             self._remove(pod, before)
         if member is not None:
             self._members[pod] = member
-            self._index(pod, member)
+            self._add_to_indexes(pod, member)
         groups = [each.group for each in (before, member) if each is not None and self._may_change_gang(each)]
         if (
             before is not None
             and before.succeeded
-            and any(each.is_active for each in self.pods_by_member(before.group))
+            and any(each.is_active for each in self.pod_keys_by_member(before.group))
         ):
             groups.append(before.group)  # else the members that still run would seem too few
         return list(dict.fromkeys(groups))
 
     def _may_change_gang(self, changed: GangMember) -> bool:
-        """One more of the same, or one less, changes nothing for a gang without leaders or succeeded Pods."""
-        members = self.pods_by_member(changed.group)
-        is_news = len(members.get(changed.without_created, ())) <= 1
-        return (is_news or any(each.succeeded or each.leader for each in members)) and self.has_pending(
-            changed.group
-        )
+        """Return whether adding or removing this member can change a gang that has pending Pods.
 
-    def move(self, pod: str, group: str | None) -> list[str]:
+        One more or less of the same changes nothing for a gang without leaders or succeeded Pods.
+        """
+        members = self.pod_keys_by_member(changed.group)
+        is_news = len(members.get(changed.without_creation_time, ())) <= 1
+        return (
+            is_news or any(each.succeeded or each.leader for each in members)
+        ) and self.has_pending_member(changed.group)
+
+    def move_pod_to_group(self, pod: str, group: str | None) -> list[str]:
         """Move `pod` to `group`; return the groups that must be recomputed."""
         before = self._members.get(pod)
         if before is None or group is None:
@@ -211,7 +215,7 @@ class GangMembers:
         They are terminating, or their job was made again and the garbage collector has not reached them yet.
         While no member is pending they stay, so that a gang which is preempted or deleted is still one.
         """
-        members = self.pods_by_member(group)
+        members = self.pod_keys_by_member(group)
         pending = [each for each in members if each.is_pending]
         leavers = sorted(
             pod
@@ -230,16 +234,16 @@ class GangMembers:
         return self._latest_creation_time(new) >= self._latest_creation_time(old)
 
     def _latest_creation_time(self, member: GangMember) -> str:
-        return max(self._members[pod].created for pod in self.pods_by_member(member.group)[member])
+        return max(self._members[pod].created for pod in self.pod_keys_by_member(member.group)[member])
 
-    def _index(self, pod: str, member: GangMember) -> None:
-        member = member.without_created
+    def _add_to_indexes(self, pod: str, member: GangMember) -> None:
+        member = member.without_creation_time
         self._pods.setdefault(member.group, {}).setdefault(member, set()).add(pod)
         self._by_owner.setdefault(member.owner_uid, set()).add(member)
 
     def _remove(self, pod: str, member: GangMember) -> None:
         self._members.pop(pod)
-        member = member.without_created
+        member = member.without_creation_time
         members, of_owner = self._pods[member.group], self._by_owner[member.owner_uid]
         members[member].remove(pod)
         if not members[member]:
@@ -277,7 +281,7 @@ class PresentPods:
     """The present Pods of all gangs. Equal ones are counted, so no lookup is slower for a larger gang."""
 
     def __init__(self, journal: Journal) -> None:
-        self._pods = journal.open("presentPods", str, PresentPod)
+        self._pods = journal.open_dict("presentPods", str, PresentPod)
         self.get = self._pods.get
         self._counts: dict[str, Counter[PresentPod]] = {}
         for pod in map(self._pods.__getitem__, self._pods):

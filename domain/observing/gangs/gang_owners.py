@@ -15,12 +15,16 @@ from ganger.domain.observing.gangs.leaders import (
 from ganger.domain.observing.gangs.memberships import gang_refs_of
 from ganger.domain.observing.journal import Journal
 from ganger.domain.observing.read_objects import MAX_OWNER_DEPTH
-from ganger.domain.state.objects import Rack
+from ganger.domain.state.objects import TopologyDomainRequest
 from ganger.domain.state.stored_manifests import preferred_topology_in
 from ganger.domain.workloads.jobs.manifests import name_spec_and_status
-from ganger.domain.workloads.jobs.readers.batch import BatchJobReader, read_job_counts, wanted_after_successes
+from ganger.domain.workloads.jobs.readers.batch import (
+    BatchJobReader,
+    read_job_counts,
+    wanted_pods_after_successes,
+)
 from ganger.domain.workloads.jobs.readers.leader_worker_set import LeaderWorkerSetReader
-from ganger.domain.workloads.jobs.summaries import ReadJob
+from ganger.domain.workloads.jobs.summaries import ParsedJob
 from ganger.domain.workloads.read_kinds.field_selection import as_json
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.domain.workloads.trimming.observed_manifests import decode_as
@@ -48,7 +52,7 @@ class PodWave(msgspec.Struct, frozen=True, array_like=True, gc=False):
     jobs: str = ""
 
 
-def pod_waves_of(job: ReadJob, metadata: TrimmedMetadata) -> tuple[PodWave, ...]:
+def pod_creation_waves_of(job: ParsedJob, metadata: TrimmedMetadata) -> tuple[PodWave, ...]:
     """Return the waves of a job; none if it makes all Pods at once, cannot be queued, or is invalid."""
     facts, is_queued = job.facts, metadata.owner_references or _QUEUE_LABEL in (metadata.labels or ())
     if not is_queued or facts is None or facts.order is None or facts.order.needs_only_node:
@@ -64,7 +68,7 @@ _LEADER_WORKER_SET: Final = LeaderWorkerSetReader.declared.name
 
 
 class BatchJobProgress(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A Job of `batch`. `gang` is the key of the one that its template names. The times are in RFC 3339.
+    """The Pod counts and times (RFC 3339) of a batch Job. `gang` is the key that its template names.
 
     `parallelism` is 0 if it makes no Pods now. `completions` are without the indexes that have failed.
     """
@@ -82,7 +86,7 @@ class BatchJobProgress(msgspec.Struct, frozen=True, array_like=True, gc=False):
     placed: int = 0
     """The most Pods of its gang that had got a node together with its own, in this run."""
 
-    def with_history_of(self, before: "BatchJobProgress") -> "BatchJobProgress":
+    def merged_with_earlier(self, before: "BatchJobProgress") -> "BatchJobProgress":
         """Merge in what `before` knew of this Job. A suspension ends its run, unless indexes failed."""
         return replace(
             self,
@@ -91,7 +95,7 @@ class BatchJobProgress(msgspec.Struct, frozen=True, array_like=True, gc=False):
             placed=before.placed if self.parallelism or self.failed_indexes else 0,
         )
 
-    def has_started(self, minimum: int) -> bool:
+    def has_started_with_minimum(self, minimum: int) -> bool:
         """Whether this run has started with `minimum` Pods.
 
         If that could not be seen, its traces must do: ganger gives a Pod a node only with its whole gang.
@@ -104,9 +108,9 @@ class BatchJobProgress(msgspec.Struct, frozen=True, array_like=True, gc=False):
         """Whether it can run with fewer Pods than it began with, although none has succeeded."""
         return self.was_scaled_down or self.failed_indexes > 0 or not self.is_followed
 
-    def wanted_pods(self, succeeded: int) -> int:
+    def count_wanted_pods(self, succeeded: int) -> int:
         """Count the Pods that the Job wants at once if at least `succeeded` have; its own count lags."""
-        return wanted_after_successes(self.parallelism, self.completions, max(succeeded, self.succeeded))
+        return wanted_pods_after_successes(self.parallelism, self.completions, max(succeeded, self.succeeded))
 
 
 class GangOwner(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -121,14 +125,14 @@ class GangOwner(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The number of a Workload's Pods that a partial admission leaves out."""
     stages: tuple[PodWave, ...] = ()
     declines_gang: bool = False
-    preference: Rack | None = None
+    preference: TopologyDomainRequest | None = None
 
 
 class GangOwners:
     """The existing jobs that own the Pods of gangs."""
 
     def __init__(self, journal: Journal) -> None:
-        self._owners = journal.open("gangOwners", tuple[str, str], GangOwner)
+        self._owners = journal.open_dict("gangOwners", tuple[str, str], GangOwner)
         """By kind and key."""
         self._by_uid: dict[str, GangOwner] = {}
         self._naming: dict[str, set[str]] = {}
@@ -138,16 +142,16 @@ class GangOwners:
         self._not_admitted: dict[str | None, dict[str, int]] = {}
         """By the uid of a job, and that of its Workload."""
         for name in self._owners:
-            self._index(name, self._owners[name])
+            self._add_to_indexes(name, self._owners[name])
 
-    def put(self, kind: str, key: str, source: Source | None, job: ReadJob | None) -> list[GangOwner]:
+    def put(self, kind: str, key: str, source: Source | None, job: ParsedJob | None) -> list[GangOwner]:
         """Record a job, None if it is gone. If it has changed, return its old and its new state."""
         before, owner = (
             self._owners.get((kind, key)),
             None if source is None else _parse_owner(kind, source, job),
         )
         if before and owner and before.uid == owner.uid and before.progress and owner.progress:
-            owner = replace(owner, progress=owner.progress.with_history_of(before.progress))
+            owner = replace(owner, progress=owner.progress.merged_with_earlier(before.progress))
         if before == owner:
             return []
         if before is not None:
@@ -164,22 +168,21 @@ class GangOwners:
                     del self._naming[gang]
         if owner is not None:
             self._owners[kind, key] = owner
-            self._index((kind, key), owner)
+            self._add_to_indexes((kind, key), owner)
         return [each for each in (before, owner) if each is not None]
 
     def record_placed_count(self, uid: str, number: int) -> None:
-        """Record that `number` Pods of the gang of a known Job have got a node."""
         owner = self._by_uid[uid]
         job = owner.progress
         if job is not None and job.parallelism and number > job.placed:
             owner = replace(owner, progress=replace(job, placed=number))
             self._owners[self._names[uid]] = self._by_uid[uid] = owner
 
-    def count_not_admitted(self, uid: str) -> int:
+    def count_pods_not_admitted(self, uid: str) -> int:
         """Count the Pods of a job that Kueue has left out by a partial admission."""
         return max(self._not_admitted.get(uid, {}).values(), default=0)
 
-    def _index(self, name: tuple[str, str], owner: GangOwner) -> None:
+    def _add_to_indexes(self, name: tuple[str, str], owner: GangOwner) -> None:
         self._by_uid[owner.uid], self._names[owner.uid] = owner, name
         if owner.not_admitted:
             self._not_admitted.setdefault(owner.parent, {})[owner.uid] = owner.not_admitted
@@ -200,8 +203,7 @@ class GangOwners:
         )
         return None if owner is None else owner.later
 
-    def jobs_naming_gang(self, gang: str) -> set[str]:
-        """The uids of the Jobs whose templates name `gang`."""
+    def job_uids_naming_gang(self, gang: str) -> set[str]:
         return self._naming.get(gang, set())
 
     def requires_topology(self, kind: str, key: str) -> bool:
@@ -212,7 +214,7 @@ class GangOwners:
         """Yield the topologies that an owner and its own owners require."""
         return (each for owner in self.owner_chain(uid) for each in owner.required)
 
-    def preferred_topologies(self, uid: str) -> Iterator[Rack]:
+    def preferred_topologies(self, uid: str) -> Iterator[TopologyDomainRequest]:
         """Yield the topologies that an owner and its own owners prefer."""
         return (owner.preference for owner in self.owner_chain(uid) if owner.preference)
 
@@ -223,7 +225,6 @@ class GangOwners:
         )
 
     def owner_chain(self, uid: str) -> Iterator[GangOwner]:
-        """An owner and those above it, as far as they are known."""
         for _ in range(MAX_OWNER_DEPTH):
             if (owner := self._by_uid.get(uid)) is None:
                 return
@@ -257,7 +258,7 @@ class _Workload(_AnyJob, kw_only=True):
     status: _WorkloadStatus = msgspec.field(default_factory=_WorkloadStatus)
 
 
-def _parse_owner(kind: str, source: Source, job: ReadJob | None) -> GangOwner | None:
+def _parse_owner(kind: str, source: Source, job: ParsedJob | None) -> GangOwner | None:
     """Parse a job or Workload; None if it affects no gang, or is invalid, which `why` reports."""
     if job is None and kind != KUEUE_WORKLOAD.name:
         return None
@@ -268,7 +269,7 @@ def _parse_owner(kind: str, source: Source, job: ReadJob | None) -> GangOwner | 
     metadata = parsed.metadata
     parent = next((each.uid for each in metadata.owner_references or () if each.controller), None)
     if job is None:
-        left_out = _count_not_admitted(parsed) if isinstance(parsed, _Workload) else 0
+        left_out = _count_pods_not_admitted(parsed) if isinstance(parsed, _Workload) else 0
         return GangOwner(metadata.uid, parent, (), None, not_admitted=left_out) if left_out else None
     annotations = metadata.annotations or {}
     owner = GangOwner(
@@ -276,23 +277,23 @@ def _parse_owner(kind: str, source: Source, job: ReadJob | None) -> GangOwner | 
         parent,
         tuple(job_topology_requirements(annotations)),
         None,
-        declines_gang=metadata.declines_gang,
+        declines_gang=metadata.opts_out_of_gang,
         preference=preferred_topology_in(annotations),
     )
     if isinstance(job.reader, BatchJobReader):
         return _with_job_progress(owner, job, metadata)
     later = follower_spec_of_lws(job.facts) if kind == _LEADER_WORKER_SET and job.facts else None
-    owner = replace(owner, later=later, stages=() if later else pod_waves_of(job, metadata))
+    owner = replace(owner, later=later, stages=() if later else pod_creation_waves_of(job, metadata))
     return None if owner == GangOwner(metadata.uid, None, (), None) else owner
 
 
-def _count_not_admitted(workload: _Workload) -> int:
+def _count_pods_not_admitted(workload: _Workload) -> int:
     asked = {each.name: each.count or 0 for each in workload.spec.pod_sets}
     admitted = (workload.status.admission or _Admission()).pod_set_assignments
     return sum(max(0, asked.get(each.name, 0) - each.count) for each in admitted if each.count is not None)
 
 
-def _with_job_progress(owner: GangOwner, job: ReadJob, metadata: TrimmedMetadata) -> GangOwner | None:
+def _with_job_progress(owner: GangOwner, job: ParsedJob, metadata: TrimmedMetadata) -> GangOwner | None:
     """Add a Job's progress, even if its containers are unreadable: its gang must still start whole."""
     try:
         spec, counts = name_spec_and_status(job.manifest)[1], read_job_counts(job.manifest)

@@ -29,7 +29,7 @@ from ganger.domain.state.stored_manifests import (
     REFUSED_BECAUSE,
     encode_preferred_topology,
 )
-from ganger.domain.workloads.jobs.summaries import ReadJob
+from ganger.domain.workloads.jobs.summaries import ParsedJob
 from ganger.domain.workloads.read_kinds.field_selection import controlling_owner
 from ganger.domain.workloads.trimming.required_topologies import TopologyRequirement, resolve_gang_topology
 from ganger.domain.workloads.trimming.trimmed_objects import Source, TrimmedPod, TrimmedPodSpec
@@ -79,7 +79,7 @@ def record_placed_counts(members: Members, owners: GangOwners) -> None:
 def _minimum_declared_by(member: GangMember, owners: GangOwners) -> int | None:
     """Return the minimum that `member` declares; if it names no gang, all the Pods that its Job wants."""
     job = owners.progress_of(member.owner_uid) if member.names_no_gang else None
-    return member.minimum if job is None else job.wanted_pods(0)
+    return member.minimum if job is None else job.count_wanted_pods(0)
 
 
 def _jobs_of_current_run(
@@ -90,7 +90,9 @@ def _jobs_of_current_run(
     if not created:
         return {}
     began, own = min(created), {each.owner_uid for each in present}
-    uids = {each.owner_uid for each in members} | owners.jobs_naming_gang(present[0].group.partition("@")[0])
+    uids = {each.owner_uid for each in members} | owners.job_uids_naming_gang(
+        present[0].group.partition("@")[0]
+    )
     jobs = {uid: job for uid in uids if (job := owners.progress_of(uid)) is not None}
     return {uid: job for uid, job in jobs.items() if uid in own or job.ended is None or job.ended > began}
 
@@ -105,10 +107,10 @@ def _count_wanted_pods(
     succeeded = Counter[str]()
     for each, pods in members.items():
         succeeded[each.owner_uid] += len(pods) * each.succeeded
-    wanted = sum(job.wanted_pods(succeeded[uid]) for uid, job in jobs.items())
-    admitted = declared - sum(map(owners.count_not_admitted, jobs))
+    wanted = sum(job.count_wanted_pods(succeeded[uid]) for uid, job in jobs.items())
+    admitted = declared - sum(map(owners.count_pods_not_admitted, jobs))
     has_succeeded = any(job.succeeded or succeeded[uid] for uid, job in jobs.items())
-    if has_succeeded or all(jobs[each.owner_uid].has_started(admitted) for each in active):
+    if has_succeeded or all(jobs[each.owner_uid].has_started_with_minimum(admitted) for each in active):
         return wanted
     return max(wanted, admitted)
 
@@ -119,7 +121,7 @@ class GangTerms:
     def __init__(self, journal: Journal) -> None:
         self.members = GangMembers(journal)
         self._owners = GangOwners(journal)
-        self._loners = journal.open("loners", str, TrimmedPod)
+        self._loners = journal.open_dict("loners", str, TrimmedPod)
         """Pending Pods of ganger without a gang. Their job can be seen later, and require a topology."""
 
     def put_pod(self, key: str, pod: TrimmedPod, group: str | None, schedules: Sequence[str]) -> list[str]:
@@ -146,7 +148,7 @@ class GangTerms:
             return []
         groups = self.members.put(key, member)
         if member is not None and member.was_placed and self._owners.progress_of(member.owner_uid):
-            record_placed_counts(self.members.pods_by_member(member.group), self._owners)
+            record_placed_counts(self.members.pod_keys_by_member(member.group), self._owners)
         changed = (each for each in (before, member) if each is not None and not each.is_pending)
         shrunk = (each.group for each in changed if self._job_may_have_shrunk(each.owner_uid))
         return list(dict.fromkeys((*groups, *shrunk)))
@@ -157,32 +159,33 @@ class GangTerms:
         return job is not None and job.may_have_shrunk
 
     def pods_now_needing_gang(self, kind: str, key: str) -> list[TrimmedPod]:
-        """The Pods without a gang that need one, now that this job is known."""
         if not self._owners.requires_topology(kind, key):
             return []
         loners = (self._loners[name] for name in sorted(self._loners))
         return [each for each in loners if any(self._owners.required_topologies(owner_uid_of(each)))]
 
-    def put_job(self, kind: str, key: str, source: Source | None, job: ReadJob | None) -> list[str]:
+    def put_job(self, kind: str, key: str, source: Source | None, job: ParsedJob | None) -> list[str]:
         """Record a job, None if it is gone; return the groups that must be recomputed."""
         groups: set[str] = set()
         shrunk: set[str] = set()
         for owner in self._owners.put(kind, key, source, job):
-            own = self.members.groups_of_owner((owner.parent or "") if owner.not_admitted else owner.uid)
-            groups |= own
+            owner_groups = self.members.groups_of_owner(
+                (owner.parent or "") if owner.not_admitted else owner.uid
+            )
+            groups |= owner_groups
             if owner.progress is not None:
                 groups.add(owner.progress.gang or "")
-                for group in sorted(own):  # its Pods can be seen before it
-                    record_placed_counts(self.members.pods_by_member(group), self._owners)
+                for group in sorted(owner_groups):  # its Pods can be seen before it
+                    record_placed_counts(self.members.pod_keys_by_member(group), self._owners)
                 if self._job_may_have_shrunk(owner.uid):
-                    shrunk |= own
+                    shrunk |= owner_groups
             elif (
                 owner.required or owner.preference or owner.later or self._owners.shrinks_inferred_gang(owner)
             ):  # its Pods can be further down
                 groups.update(self.members)
-        return sorted(shrunk.union(filter(self.members.has_pending, groups)))
+        return sorted(shrunk.union(filter(self.members.has_pending_member, groups)))
 
-    def topology_gang_name(self, pod: TrimmedPod, schedules: Sequence[str]) -> str | None:
+    def gang_name_for_topology_pod(self, pod: TrimmedPod, schedules: Sequence[str]) -> str | None:
         """The name of a gang for a Pod that names none, but requires a topology: one for each owner."""
         if not is_ganger_scheduler(pod.spec.scheduler_name, schedules):
             return None
@@ -191,7 +194,7 @@ class GangTerms:
         owner = controlling_owner(pod.metadata.owner_references) or f"Pod/{pod.metadata.name}"
         return sanitize_name(owner.replace("/", "-").lower())
 
-    def apply_to_spec(
+    def group_spec_with_terms(
         self,
         group: str,
         spec: Mapping[str, Any],
@@ -200,12 +203,12 @@ class GangTerms:
         unplaceable: str = "",
         is_inferred: bool = False,
     ) -> dict[str, Any] | None:
-        """The `spec` of a group with its terms; None if a minimum is unreadable.
+        """Return `spec` with the gang's minimum, topology and followers; None if a minimum is unreadable.
 
         `unplaceable` is a field of its object that requires a topology without a node label.
         A gang that `is_inferred` from a Workload can have a lower minimum, or be none.
         """
-        members, result = self.members.pods_by_member(group), dict(spec)
+        members, result = self.members.pod_keys_by_member(group), dict(spec)
         if "minCount" in (gang := spec.get("schedulingPolicy", {}).get("gang") or {}):
             minimum = effective_minimum(members, self._owners, gang["minCount"], has_object=has_object)
             if minimum is None:
@@ -216,7 +219,7 @@ class GangTerms:
             else:
                 minimum = min(minimum, most)
                 result["schedulingPolicy"] = {"gang": {**gang, "minCount": minimum}}
-                if followers := _missing_followers(members, self._owners, minimum):
+                if followers := _followers_not_yet_created(members, self._owners, minimum):
                     result[FOLLOWERS] = followers
         if ours := [each for each in members if each.is_ours and each.is_active]:
             required = [TopologyRequirement(unplaceable)] if unplaceable else []
@@ -239,27 +242,27 @@ class GangTerms:
         return result
 
 
-def _missing_followers(
+def _followers_not_yet_created(
     members: Mapping[GangMember, set[str]], owners: GangOwners, minimum: int
 ) -> list[dict[str, Any]]:
-    """The Pods that the pending leaders of a gang still lack.
+    """List the Pods that operators will create once the gang's pending leader Pods are scheduled.
 
     Empty until the gang would have its `minimum` with them, so that not each leader changes the group.
     """
     leaders = {each.leader: each for each in members if each.leader is not None}
     if not leaders:
         return []
-    made = Counter[str | None]()
+    active_by_owner = Counter[str | None]()
     for each, pods in members.items():
-        made[each.owner] += len(pods) * each.is_active
+        active_by_owner[each.owner] += len(pods) * each.is_active
     terms: list[dict[str, Any]] = []
     for leader in sorted(leaders, key=lambda each: each.name):
         member = leaders[leader]
         if leader.of_set:  # its workers belong to a StatefulSet with its name
-            count = leader.size - 1 - made[f"StatefulSet/{leader.name}"]
+            count = leader.size - 1 - active_by_owner[f"StatefulSet/{leader.name}"]
         else:
             job = owners.progress_of(member.owner_uid)
-            count = 0 if job is None else job.wanted_pods(0) - made[member.owner]
+            count = 0 if job is None else job.count_wanted_pods(0) - active_by_owner[member.owner]
         if count > 0 and (later := owners.follower_spec_of(leader, member.owner_uid)) is not None:
             term: dict[str, Any] = {"leader": leader.name, "count": count}
             if later.topology_key:
@@ -268,7 +271,7 @@ def _missing_followers(
                 term["spec"] = msgspec.json.decode(later.spec)
             terms.append(term)
     expected = sum(each["count"] for each in terms)
-    return terms if minimum - made.total() <= expected <= MAX_FOLLOWERS else []
+    return terms if minimum - active_by_owner.total() <= expected <= MAX_FOLLOWERS else []
 
 
 def _trim_to_gang_fields(pod: TrimmedPod) -> TrimmedPod:

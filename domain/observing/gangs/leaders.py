@@ -33,7 +33,7 @@ class Leader(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class FollowerSpec(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The Pods that a job makes after a leader. `spec` is theirs in JSON, unless it is the leader's."""
+    """The Pods that a job creates once its leader Pod is placed. `spec` is JSON, empty if the leader's."""
 
     topology_key: str = ""
     spec: str = ""

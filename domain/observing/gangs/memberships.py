@@ -47,20 +47,20 @@ class Memberships:
     """An index of the existing groups, and of the Pods that refer to them."""
 
     def __init__(self, journal: Journal) -> None:
-        self._systems = journal.open("systems", str, str)
+        self._systems = journal.open_dict("systems", str, str)
         """The system of each group, by its key in the log."""
-        self._namings = journal.open("namings", str, list[GangRef])
+        self._namings = journal.open_dict("namings", str, list[GangRef])
         """How Pods name each gang, by its key in the log."""
-        self._keys = journal.open("keys", GangRef, str)
+        self._keys = journal.open_dict("keys", GangRef, str)
         """The key in the log for each reference. Of several gangs with one owner, it has the newest."""
-        self._created = journal.open("created", str, str)
+        self._created = journal.open_dict("created", str, str)
         """The `creationTimestamp` of each gang, by its key in the log."""
         self._gangs: dict[GangRef, set[str]] = {}
         """All gangs that are named in each way."""
         for key, namings in self._namings.items():
             for naming in namings:
                 self._gangs.setdefault(naming, set()).add(key)
-        self._named_by = journal.open("namedBy", str, tuple[GangRef, ...])
+        self._named_by = journal.open_dict("namedBy", str, tuple[GangRef, ...])
         """How each Pod names its gangs: first by their names, and the one that it is scheduled with first.
 
         The default PodGroup of its Job is last, as an owner of the system KUBERNETES.
@@ -68,7 +68,7 @@ class Memberships:
         self._pods: dict[str, dict[str, None]] = {}
         """The Pods that name a gang in some way, whatever its system."""
         for pod, named_by in self._named_by.items():
-            self._index(pod, named_by)
+            self._index_pod_by_gang(pod, named_by)
 
     def log_key_for(self, system: str, gang: str) -> str:
         """The key that a gang has in the log, or would have if it were there."""
@@ -77,7 +77,7 @@ class Memberships:
             return known
         return gang if self._systems.get(gang, system) == system else suffixed_gang_key(gang, system)
 
-    def system_of(self, key: str) -> str | None:
+    def gang_system_of(self, key: str) -> str | None:
         """The system of the group that has `key` in the log; None if no group has it."""
         return self._systems.get(key)
 
@@ -102,7 +102,6 @@ class Memberships:
         return key
 
     def drop_group(self, key: str) -> None:
-        """Forget the group that has `key` in the log, if there is one."""
         self._systems.pop(key)
         self._created.pop(key)
         for naming in dict.fromkeys(self._namings.pop(key) or ()):
@@ -124,7 +123,7 @@ class Memberships:
         unnamed = [each for each in self.drop_pod(pod) if each not in named_by] if before else []
         if named_by:
             self._named_by[pod] = named_by
-        self._index(pod, named_by)
+        self._index_pod_by_gang(pod, named_by)
         return unnamed
 
     def drop_pod(self, pod: str) -> list[GangRef]:
@@ -139,11 +138,11 @@ class Memberships:
                     unnamed.append(naming)
         return unnamed
 
-    def _index(self, pod: str, named_by: Sequence[GangRef]) -> None:
+    def _index_pod_by_gang(self, pod: str, named_by: Sequence[GangRef]) -> None:
         for naming in named_by:
             self._pods.setdefault(naming.gang, {})[pod] = None
 
-    def gang_of(self, pod: str) -> str | None:
+    def gang_key_of_pod(self, pod: str) -> str | None:
         """The key in the log of the gang of `pod`, which need not be there; None if it names none."""
         named_by = self._named_by.get(pod, ())
         for naming in named_by:

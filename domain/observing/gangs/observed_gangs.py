@@ -27,7 +27,7 @@ from ganger.domain.observing.gangs.default_groups import (
     DefaultGroups,
     GroupChange,
     WorkloadGroups,
-    group_of_job_pod,
+    pod_group_key_of_job_pod,
 )
 from ganger.domain.observing.gangs.gang_members import (
     PresentPod,
@@ -48,13 +48,13 @@ from ganger.domain.observing.known_objects import KnownObjects
 from ganger.domain.state.gating import GANG_NAME
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.workloads.gang_systems.adapter import ForeignGang
-from ganger.domain.workloads.gang_systems.groups import MadeGroup, to_native_groups
-from ganger.domain.workloads.gang_systems.labelled import Labelled
+from ganger.domain.workloads.gang_systems.groups import TranslatedGroup, to_native_groups
+from ganger.domain.workloads.gang_systems.labelled import PodLabelGangAdapter
 from ganger.domain.workloads.gang_systems.registry import ADAPTERS
-from ganger.domain.workloads.jobs.summaries import ReadJob
+from ganger.domain.workloads.jobs.summaries import ParsedJob
 from ganger.domain.workloads.trimming.observed_manifests import (
     GROUP_KINDS,
-    validate_name,
+    validate_indexable_name,
 )
 from ganger.domain.workloads.trimming.trimmed_objects import (
     Source,
@@ -74,7 +74,7 @@ class ObservedGang(NamedTuple):
     gang: ForeignGang
     api_group: str | None = None
     original: str | None = None
-    groups: Sequence[MadeGroup] = ()
+    groups: Sequence[TranslatedGroup] = ()
     founder: str = ""
 
 
@@ -87,16 +87,16 @@ class ObservedGangs:
         self._objects, self._known = objects, objects.known
         self._members = Memberships(journal)
         self._terms = GangTerms(journal)
-        self._own_groups = journal.open("ownGroups", str, bytes)
+        self._own_groups = journal.open_dict("ownGroups", str, bytes)
         """The manifest of each PodGroup of Kubernetes' own, without the terms that its Pods add."""
         self._defaults = DefaultGroups(journal, self._own_groups.items())
         self._schedules = schedules
         self._of_workloads = WorkloadGroups(journal)
-        self._gangs = journal.open("gangs", tuple[str, str], ObservedGang)
+        self._gangs = journal.open_dict("gangs", tuple[str, str], ObservedGang)
         """The gangs of other systems, by system and key."""
-        self._gang_with = journal.open("gangWith", str, tuple[str, str])
+        self._gang_with = journal.open_dict("gangWith", str, tuple[str, str])
         """System and key of the gang that a group is of, by the group's key in the log."""
-        self._priorities = journal.open("priorities", str, int)
+        self._priorities = journal.open_dict("priorities", str, int)
         """The priority of each gang, by its key in the log. Without present Pods, it is the last one."""
         self._present = PresentPods(journal)
 
@@ -106,58 +106,57 @@ class ObservedGangs:
         return is_foreign or (kind is POD_GROUP and key in self._of_workloads)
 
     def gang_keys_of(self, api_group: str) -> Iterator[str]:
-        """The keys of the gangs whose objects are of `api_group`."""
         return (key for (_, key), gang in self._gangs.items() if gang.api_group == api_group)
 
     def log_key_for(self, system: str, key: str) -> str:
-        """The key in the log of a gang of another system."""
         return self._members.log_key_for(system, key)
 
-    def root_group_of(self, system: str, key: str) -> MadeGroup:
+    def root_group_of(self, system: str, key: str) -> TranslatedGroup:
         return self._gangs[system, key].groups[0]
 
     # Pods and jobs
 
     def put_pod(self, key: str, pod: TrimmedPod, group: str | None) -> Iterator[Payload]:
-        """Yield the events for what a Pod that is in the log changes in its `group`."""
         if (default := self._members.default_group_of(key)) is not None:
             pod = replace(pod, spec=replace(pod.spec, scheduling_group=None))
             group = None if group == default else group
-        elif group is not None and group not in self._own_groups and group == group_of_job_pod(pod):
-            self._defaults.put_early_pod(key, pod)
+        elif group is not None and group not in self._own_groups and group == pod_group_key_of_job_pod(pod):
+            self._defaults.store_pod_seen_before_group(key, pod)
         if group is None or pod.spec.scheduling_group is not None:
-            yield from self._update_present_pod(key, None)
+            yield from self._track_pod_and_gang_priority(key, None)
         else:
-            yield from self._update_present_pod(key, to_present_pod(group, pod))
+            yield from self._track_pod_and_gang_priority(key, to_present_pod(group, pod))
             if group not in self._priorities:  # all its Pods can have ended
-                yield from self._set_priority(group, pod.spec.priority or 0)
+                yield from self._set_gang_priority(group, pod.spec.priority or 0)
         yield from self._recompute_groups(self._terms.put_pod(key, pod, group, self._schedules()))
 
     def drop_pod(self, key: str) -> Iterator[Payload]:
-        self._defaults.drop_pod(key)
+        self._defaults.forget_early_pod(key)
         yield from self._drop_unreferenced_gangs(self._members.drop_pod(key))
-        yield from self._update_present_pod(key, None)
+        yield from self._track_pod_and_gang_priority(key, None)
         yield from self._recompute_groups(self._terms.drop_pod(key))
         yield from self._apply_group_changes(self._of_workloads.drop_pod(key))
 
-    def names_missing_gang(self, pod: TrimmedPod, group: str | None) -> bool:
+    def pod_names_missing_gang(self, pod: TrimmedPod, group: str | None) -> bool:
         """Whether `pod` names a gang that is not there.
 
         Older records did not read the two labels, and left each Pod in the default group of its Job.
         """
         if group in self._defaults:
-            return self._members.default_group_of(pod.metadata.key) is None and group == group_of_job_pod(pod)
+            return self._members.default_group_of(
+                pod.metadata.key
+            ) is None and group == pod_group_key_of_job_pod(pod)
         if group is None:
             return GANG_NAME in (pod.metadata.labels or ())
-        return self._members.system_of(group) is None
+        return self._members.gang_system_of(group) is None
 
-    def resolve_group(self, pod: TrimmedPod, key: str) -> Generator[Payload, None, str | None]:
+    def resolve_group_of_pod(self, pod: TrimmedPod, key: str) -> Generator[Payload, None, str | None]:
         """Return the log key of the group of `pod`. Yield the events for a gang that has no object."""
-        if self._terms.members.has_left(key):
+        if self._terms.members.is_from_earlier_run(key):
             return None
         own, default = pod.spec.scheduling_group, self._default_group_of(pod, key)
         if default is None and own is not None and own.pod_group_name:
-            validate_name(own.pod_group_name)
+            validate_indexable_name(own.pod_group_name)
             yield from self._drop_unreferenced_gangs(self._members.drop_pod(key))
             yield from self._apply_group_changes(self._of_workloads.add_pod(pod))
             return f"{pod.metadata.namespace}/{own.pod_group_name}"
@@ -165,7 +164,7 @@ class ObservedGangs:
 
     def _default_group_of(self, pod: TrimmedPod, key: str) -> str | None:
         """The default group of the Job of `pod`. Its end does not take the Pod out of its gang."""
-        named, before = group_of_job_pod(pod), self._members.default_group_of(key)
+        named, before = pod_group_key_of_job_pod(pod), self._members.default_group_of(key)
         if named in self._defaults:
             return named
         return None if named is not None and named in self._own_groups else before
@@ -173,25 +172,27 @@ class ObservedGangs:
     def _resolve_declared_gang(
         self, pod: TrimmedPod, key: str, default: str | None
     ) -> Generator[Payload, None, str | None]:
-        """`resolve_group` for a Pod that names no PodGroup of Kubernetes' own, or only a `default` one."""
+        """Find or create the gang of a Pod without a native PodGroup, or with only a `default` one."""
         namespace, named_by = pod.metadata.namespace, gang_refs_of(pod)
         is_alone = all(each.owner for each in named_by)
-        if made_up := is_alone and self._terms.topology_gang_name(pod, self._schedules()):
-            named_by += (GangRef(Labelled.system, f"{namespace}/{made_up}"),)
+        if made_up := is_alone and self._terms.gang_name_for_topology_pod(pod, self._schedules()):
+            named_by += (GangRef(PodLabelGangAdapter.system, f"{namespace}/{made_up}"),)
         if default is not None:
             named_by += (GangRef(KUBERNETES, default, owner=True),)
         unnamed = self._members.add_pod(key, named_by)
         if unnamed:
             yield from self._drop_unreferenced_gangs(unnamed)
-        group = self._members.gang_of(key)
-        system = None if group is None else self._members.system_of(group)
+        group = self._members.gang_key_of_pod(key)
+        system = None if group is None else self._members.gang_system_of(group)
         is_new_run = group is not None and self._begins_new_run(pod, group)
         if made_up and (system is None or is_new_run):
-            return (yield from self._create_implied_gang(pod, Labelled.system, made_up, ForeignGang(1)))
+            return (
+                yield from self._create_implied_gang(pod, PodLabelGangAdapter.system, made_up, ForeignGang(1))
+            )
         if group is None:
             return None
         is_known = system is not None and not is_new_run
-        if is_known and (system == named_by[0].system or named_by[0].system != Labelled.system):
+        if is_known and (system == named_by[0].system or named_by[0].system != PodLabelGangAdapter.system):
             return group  # but the two labels go before the Workload that Kueue has for the same Pods
         adapter, name = next((each, name) for each in ADAPTERS if (name := each.gang_name_of(pod)))
         gang = adapter.gang_implied_by(pod)
@@ -232,10 +233,10 @@ class ObservedGangs:
         if (before := self._gangs.get((system, metadata.key))) is not None:
             self._priorities[before.groups[0].key] = pod.spec.priority or 0
         yield from self.put_gang(system, ObservedGang(metadata, gang, founder=owner_and_uid_of(pod)[1]))
-        return self._members.gang_of(pod_meta.key)
+        return self._members.gang_key_of_pod(pod_meta.key)
 
     def _drop_unreferenced_gangs(self, namings: Iterable[GangRef]) -> Iterator[Payload]:
-        """Drop those of these gangs, which no Pod names any more, that have no object."""
+        """Delete the gangs that no Pod names any more, unless they have an object of their own."""
         for naming in namings:
             gang = self._gangs.get((naming.system, naming.gang))
             if gang is not None and gang.api_group is None:
@@ -245,31 +246,32 @@ class ObservedGangs:
                     self._priorities.pop(key)
 
     def _move_pods_to_groups(self, pods: Iterable[str]) -> Iterator[Payload]:
-        """Events for those of `pods` that are now in another group."""
+        """Yield PodUpdated, and what follows from it, for those `pods` whose group has changed."""
         for key in pods:
-            known, group = self._known.get((POD.name, key)), self._members.gang_of(key)
+            known, group = self._known.get((POD.name, key)), self._members.gang_key_of_pod(key)
             logged = group or self._members.default_group_of(key)
             if known is None or known.group == logged:
                 continue
             self._known[POD.name, key] = replace(known, group=logged)
             yield PodUpdated(key=key, group=logged, node=known.node)
             if group is None or known.phase in TERMINAL_PHASES:
-                yield from self._update_present_pod(key, None)
+                yield from self._track_pod_and_gang_priority(key, None)
             else:
                 present = self._present.get(key) or PresentPod(group, known.priority, known.owner)
-                yield from self._update_present_pod(key, replace(present, group=group))
+                yield from self._track_pod_and_gang_priority(key, replace(present, group=group))
             if group is not None and group not in self._priorities:
-                yield from self._set_priority(group, known.priority)
-            yield from self._recompute_groups(self._terms.members.move(key, group))
+                yield from self._set_gang_priority(group, known.priority)
+            yield from self._recompute_groups(self._terms.members.move_pod_to_group(key, group))
 
-    def put_job(self, kind: str, key: str, source: Source | None, job: ReadJob | None) -> Iterator[Payload]:
-        """Events for what a job changes for the gangs of its Pods."""
+    def update_gangs_for_job(
+        self, kind: str, key: str, source: Source | None, job: ParsedJob | None
+    ) -> Iterator[Payload]:
         yield from self._recompute_groups(self._terms.put_job(kind, key, source, job))
         for pod in self._terms.pods_now_needing_gang(kind, key):
             name = pod.metadata.key
-            yield from self.resolve_group(pod, name)
+            yield from self.resolve_group_of_pod(pod, name)
             yield from self._move_pods_to_groups([name])
-            group = self._members.gang_of(name)
+            group = self._members.gang_key_of_pod(name)
             yield from self._recompute_groups(self._terms.put_pod(name, pod, group, self._schedules()))
 
     def _recompute_groups(self, groups: Iterable[str]) -> Iterator[Payload]:
@@ -279,28 +281,28 @@ class ObservedGangs:
                 self._members.drop_pod(key)
                 yield from self._move_pods_to_groups([key])
             if (named := self._gang_with.get(group)) is not None:
-                yield from self._record_groups(self._gangs[named])
+                yield from self._log_groups_of_gang(self._gangs[named])
             elif (body := self._own_groups.get(group)) is not None:
                 uid = self._known[POD_GROUP.name, group].uid
-                yield from self._record_native_group(group, uid, msgspec.Raw(body))
+                yield from self._log_native_pod_group(group, uid, msgspec.Raw(body))
 
     # Groups and Workloads of Kubernetes' own
 
     def put_group(self, kind: Kind, key: str, uid: str, body: msgspec.Raw) -> Iterator[Payload]:
-        if self._members.system_of(key) != KUBERNETES:
-            yield from self._claim_key_for_native_group(key)
+        if self._members.gang_system_of(key) != KUBERNETES:
+            yield from self._free_key_for_native_group(key)
         if kind is POD_GROUP:
-            yield from self._record_native_group(key, uid, body)
+            yield from self._log_native_pod_group(key, uid, body)
             yield from self._regroup_early_pods(self._defaults.put_group(key, bytes(body)))
         else:
-            yield from self._objects.record(kind, key, uid, body)
+            yield from self._objects.log_if_new_or_changed(kind, key, uid, body)
 
     def _regroup_early_pods(self, pods: Iterable[TrimmedPod]) -> Iterator[Payload]:
-        """Events for Pods whose PodGroup has turned out to be a default one."""
+        """Resolve the gangs of Pods again whose PodGroup has turned out to be their Job's default one."""
         for pod in pods:
             key = pod.metadata.key
             yield from self._recompute_groups(self._terms.drop_pod(key))
-            group = yield from self.resolve_group(pod, key)
+            group = yield from self.resolve_group_of_pod(pod, key)
             yield from self._move_pods_to_groups([key])
             yield from self.put_pod(key, pod, group)
 
@@ -313,7 +315,7 @@ class ObservedGangs:
         """Events for the groups that are made of a Workload. `body` is None if it is gone."""
         yield from self._apply_group_changes(self._of_workloads.put_workload(key, body))
 
-    def on_gone(self, kind: Kind, key: str) -> Iterator[Payload]:
+    def update_groups_after_deletion(self, kind: Kind, key: str) -> Iterator[Payload]:
         """Yield the events for the groups that the deletion of an object other than a Pod affects."""
         if kind is POD_GROUP:
             self._own_groups.pop(key)
@@ -322,24 +324,24 @@ class ObservedGangs:
             yield from self.put_workload(key, None)
 
     def _apply_group_changes(self, changes: Iterable[GroupChange]) -> Iterator[Payload]:
-        """The events for groups that are made of Workloads."""
+        """Yield the events that add, update or delete the PodGroups derived from Workloads."""
         for key, uid, body in changes:
             if body is None:
                 yield from self.drop_group(POD_GROUP, key)
             else:
                 yield from self.put_group(POD_GROUP, key, uid, body)
 
-    def _record_native_group(self, key: str, uid: str, body: msgspec.Raw) -> Iterator[Payload]:
-        """The event for a PodGroup of Kubernetes' own, with the terms that the Pods of ganger add."""
+    def _log_native_pod_group(self, key: str, uid: str, body: msgspec.Raw) -> Iterator[Payload]:
+        """Yield the event for a native PodGroup, with the minimum and topology that its Pods imply."""
         logged = body
-        if self._terms.members.pods_by_member(key):
+        if self._terms.members.pod_keys_by_member(key):
             if self._own_groups.get(key) != bytes(body):
                 self._objects.validate_manifest(POD_GROUP, key, body)
             manifest = msgspec.json.decode(body)
-            spec = self._terms.apply_to_spec(key, manifest.get("spec", {}))
+            spec = self._terms.group_spec_with_terms(key, manifest.get("spec", {}))
             if spec != manifest.get("spec", {}):
                 logged = msgspec.Raw(canonical_json({**manifest, "spec": spec}))
-        yield from self._objects.record(POD_GROUP, key, uid, logged)
+        yield from self._objects.log_if_new_or_changed(POD_GROUP, key, uid, logged)
         self._own_groups[key] = bytes(body)
 
     # Gangs of other systems
@@ -372,11 +374,11 @@ class ObservedGangs:
             self._gang_with[group.key] = system, metadata.key
         if before is not None:
             yield from self._drop_groups(before.groups, but=groups)
-        yield from self._record_groups(self._gangs[system, metadata.key])
+        yield from self._log_groups_of_gang(self._gangs[system, metadata.key])
         yield from self._move_pods_to_groups(members.pods_referring_to((metadata.key, *gang.owners, *names)))
 
-    def _record_groups(self, gang: ObservedGang) -> Iterator[Payload]:
-        """Events for the groups of `gang`, with the priority of their Pods, and the terms that count.
+    def _log_groups_of_gang(self, gang: ObservedGang) -> Iterator[Payload]:
+        """Yield the events for the groups of `gang`, with their current priority, minimum and topology.
 
         While a minimum is unreadable the log has no group, so that its Pods wait for one.
         """
@@ -386,7 +388,7 @@ class ObservedGangs:
         priority = max(map(self._priorities.__getitem__, deciding), default=0)
         for group in groups:
             manifest = group.manifest
-            spec = self._terms.apply_to_spec(
+            spec = self._terms.group_spec_with_terms(
                 group.key,
                 {**manifest["spec"], "priority": priority},
                 has_object=gang.api_group is not None,
@@ -397,17 +399,19 @@ class ObservedGangs:
                 yield from self._objects.forget(group.kind, group.key)
                 return
             body = msgspec.Raw(canonical_json({**manifest, "spec": spec}))
-            yield from self._objects.record(group.kind, group.key, manifest["metadata"]["uid"], body)
+            yield from self._objects.log_if_new_or_changed(
+                group.kind, group.key, manifest["metadata"]["uid"], body
+            )
 
     def drop_gang(self, system: str, name: str) -> Iterator[Payload]:
-        """Yield the events that remove a gang, if it is known."""
         gang = self._gangs.pop((system, name))
         if gang is not None:
             yield from self._drop_groups(gang.groups)
             yield from self._move_pods_to_groups(self._members.pods_referring_to((name, *gang.gang.owners)))
 
-    def _drop_groups(self, groups: Sequence[MadeGroup], but: Sequence[MadeGroup] = ()) -> Iterator[Payload]:
-        """Yield the events that delete `groups`, except for those in `but`."""
+    def _drop_groups(
+        self, groups: Sequence[TranslatedGroup], but: Sequence[TranslatedGroup] = ()
+    ) -> Iterator[Payload]:
         stay = {(group.kind, group.key) for group in but}
         keys = {group.key for group in but}
         for group in groups:
@@ -418,7 +422,7 @@ class ObservedGangs:
                 self._priorities.pop(group.key)
                 self._gang_with.pop(group.key)
 
-    def _claim_key_for_native_group(self, key: str) -> Iterator[Payload]:
+    def _free_key_for_native_group(self, key: str) -> Iterator[Payload]:
         """Give `key` to a group of Kubernetes' own, and rename any other system's gang that has it."""
         named = self._gang_with.get(key)
         gang = None if named is None else self._gangs[named]
@@ -430,18 +434,18 @@ class ObservedGangs:
         if named is not None and gang is not None:
             yield from self.put_gang(named[0], gang)
 
-    def _update_present_pod(self, key: str, pod: PresentPod | None) -> Iterator[Payload]:
+    def _track_pod_and_gang_priority(self, key: str, pod: PresentPod | None) -> Iterator[Payload]:
         """Record a present Pod, and give its gang the highest priority of such Pods."""
         for group in self._present.put(key, pod):
             priorities = {each.priority for each in self._present.in_group(group)}
             if priorities and self._priorities.get(group) != max(priorities):
-                yield from self._set_priority(group, max(priorities))
+                yield from self._set_gang_priority(group, max(priorities))
             elif (named := self._gang_with.get(group)) is not None and self._gangs[named].gang.subgroups:
-                yield from self._record_groups(self._gangs[named])  # another subgroup may decide now
+                yield from self._log_groups_of_gang(self._gangs[named])  # another subgroup may decide now
 
-    def _set_priority(self, group: str, priority: int) -> Iterator[Payload]:
-        if self._members.system_of(group) == KUBERNETES:
+    def _set_gang_priority(self, group: str, priority: int) -> Iterator[Payload]:
+        if self._members.gang_system_of(group) == KUBERNETES:
             return
         self._priorities[group] = priority
         if (named := self._gang_with.get(group)) is not None:
-            yield from self._record_groups(self._gangs[named])
+            yield from self._log_groups_of_gang(self._gangs[named])

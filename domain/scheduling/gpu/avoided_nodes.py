@@ -19,10 +19,10 @@ from ganger.domain.scheduling.gpu.contested_nodes import nodes_fitting_if_empty
 from ganger.domain.state.asks import demand_of
 from ganger.domain.state.gpu.job_records import job_subject_of_entity
 from ganger.domain.state.gpu.node_closures import is_closed_to_namespace
-from ganger.domain.state.gpu.part import NodeRefusal
 from ganger.domain.state.gpu.pauses import preemption_pause
+from ganger.domain.state.gpu.policy_state import NodeRefusal
 from ganger.domain.state.queue import Entity
-from ganger.domain.state.refused import Demand
+from ganger.domain.state.refused_entities import Demand
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import is_extended_resource
 
@@ -30,7 +30,7 @@ _ONE_SLOT: Final = PodShape()
 _MAX_CACHED_ANSWERS: Final = 1024
 
 
-def closed_nodes(state: State, namespace: str, now: int) -> list[str]:
+def nodes_closed_by_device_errors(state: State, namespace: str, now: int) -> list[str]:
     """The nodes whose devices no Pod of `namespace` may use at `now`."""
     return sorted(
         node
@@ -39,7 +39,7 @@ def closed_nodes(state: State, namespace: str, now: int) -> list[str]:
     )
 
 
-def refusals_of(state: State, entity: Entity) -> tuple[NodeRefusal, ...]:
+def node_refusals_of_job(state: State, entity: Entity) -> tuple[NodeRefusal, ...]:
     """The refusals of the job of `entity`, the oldest first."""
     if not (refusals := state.gpu.setbacks.refusals):
         return ()
@@ -48,9 +48,9 @@ def refusals_of(state: State, entity: Entity) -> tuple[NodeRefusal, ...]:
     )
 
 
-def refusals_to_skip(state: State, entity: Entity, now: int) -> list[NodeRefusal]:
+def refusals_still_in_force(state: State, entity: Entity, now: int) -> list[NodeRefusal]:
     """The refusals for which `entity` skips nodes at `now`. A holder does not risk its hold for a try."""
-    refusals, held = refusals_of(state, entity), state.gpu.holds.get(entity.name)
+    refusals, held = node_refusals_of_job(state, entity), state.gpu.holds.get(entity.name)
     if refusals and held is not None:
         return [each for each in refusals if all(room.node != each.node for room in held.room)]
     if not (skipped := [each for each in refusals if now < each.until_us]):
@@ -62,12 +62,14 @@ def refusals_to_skip(state: State, entity: Entity, now: int) -> list[NodeRefusal
     if demand is None or _fits_on_other_nodes(state, demand, frozenset(each.node for each in skipped)):
         return skipped
     starts_over = root is not None and not state.has_bound_pods(root)
-    shortened = (each if starts_over and each.was_late else _shorten_to_backoff(each) for each in skipped)
+    shortened = (
+        each if starts_over and each.was_late else _shorten_refusal_to_backoff(each) for each in skipped
+    )
     return [each for each in shortened if now < each.until_us]
 
 
-def _shorten_to_backoff(refusal: NodeRefusal) -> NodeRefusal:
-    """A Pod whose binding was refused backs off in the queue. A rejected Pod is replaced by a new one."""
+def _shorten_refusal_to_backoff(refusal: NodeRefusal) -> NodeRefusal:
+    """Return `refusal` ending with its backoff, or at once if a binding was refused: the queue backs off."""
     end = refusal.at_us if refusal.reason == BINDING_REFUSED else refusal.backoff_end_us
     return replace(refusal, until_us=end)
 
@@ -80,7 +82,7 @@ def _fits_on_other_nodes(state: State, demand: Demand, nodes: frozenset[str]) ->
             cache.clear()
         usage, places = state.nodes.usage_for_cycle(), 0
         for shape, count in demand.counts:
-            others = nodes_fitting_if_empty(usage, shape) & ~usage.columns.mask(nodes)
+            others = nodes_fitting_if_empty(usage, shape) & ~usage.columns.mask_of_names(nodes)
             on_node = np.full(np.count_nonzero(others), count)
             for column, amount in usage.request_vector(shape).columns:
                 on_node = np.minimum(on_node, usage.allocatable[column, others] // amount)
@@ -93,7 +95,7 @@ def needs_plugin_devices(state: State, demand: Demand) -> bool:
     """Whether each Pod of `demand` requests devices of a device plugin, and so can use no closed node."""
     return all(
         any(
-            is_extended_resource(name) and not state.devices.class_for_resource(name)
+            is_extended_resource(name) and not state.devices.class_for_extended_resource(name)
             for name, _ in shape.requests
         )
         for shape, _ in demand.counts
@@ -107,7 +109,7 @@ def last_resort_nodes(state: State, entity: Entity) -> list[str]:
     """
     pause = preemption_pause(state, entity)
     refilled = (node for node in pause.refilled if node in state.nodes) if pause and pause.times else ()
-    return list(dict.fromkeys((*refilled, *(each.node for each in refusals_of(state, entity)))))
+    return list(dict.fromkeys((*refilled, *(each.node for each in node_refusals_of_job(state, entity)))))
 
 
 def exclude_nodes(usage: NodeUsage, nodes: Iterable[str]) -> None:

@@ -14,24 +14,30 @@ from heapq import heappop, heappush, merge
 from typing import Final, NamedTuple
 
 from ganger.domain.scheduling.capacity_bound import CapacityBound
-from ganger.domain.scheduling.gpu.avoided_nodes import closed_nodes, needs_plugin_devices, refusals_to_skip
+from ganger.domain.scheduling.gpu.avoided_nodes import (
+    needs_plugin_devices,
+    nodes_closed_by_device_errors,
+    refusals_still_in_force,
+)
 from ganger.domain.scheduling.gpu.contenders import hold_order_key
 from ganger.domain.scheduling.gpu.holds import is_exempt_from_hold
 from ganger.domain.scheduling.gpu.order import GpuOrder, LazyBucket
 from ganger.domain.scheduling.gpu.release import releasable_gangs
 from ganger.domain.scheduling.gpu.reservation import Reservation, ReservationPurpose
 from ganger.domain.scheduling.gpu.reservations import active_reservations
-from ganger.domain.state.deadlines import latest_end, limits_revision
+from ganger.domain.state.deadlines import latest_deadline, time_limits_revision
 from ganger.domain.state.demand_classes import DemandClass
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import ChangeKind, Entity, Lane, LastOutcome
-from ganger.domain.state.refused import Demand
+from ganger.domain.state.refused_entities import Demand
 from ganger.domain.state.state import State
 
 _SPARE_ENTRIES: Final = 64
 
 
-def attempt_candidates(state: State, now: int, order: GpuOrder, due: Entity | None) -> Iterator[Entity]:
+def entities_worth_attempting(
+    state: State, now: int, order: GpuOrder, due: Entity | None
+) -> Iterator[Entity]:
     """The entities that are due, and the refused entities that may fit now, in their order."""
     queue, reserved, capacity = state.queue, active_reservations(state, now), _FitChecker(state, now)
     # 1. An entity with a reservation or a nominated node may use capacity that others in its bucket may not.
@@ -50,7 +56,7 @@ def attempt_candidates(state: State, now: int, order: GpuOrder, due: Entity | No
     # 2. All other entities are in buckets. Those without a demand, such as new entities, need no capacity.
     buckets: list[LazyBucket] = [(line[0][0], iter(line)) for line in queue.without_demand.lines.values()]
     for of_class in queue.classes.by_rounded.values():
-        buckets += capacity.candidate_buckets(of_class)
+        buckets += capacity.buckets_that_may_fit(of_class)
 
     def is_candidate(entity: Entity) -> bool:
         if entity.name in reserved_or_nominated or entity.name in holders:
@@ -64,11 +70,11 @@ def attempt_candidates(state: State, now: int, order: GpuOrder, due: Entity | No
         )
 
     # 3. Merge both kinds in the order of the policy.
-    others = filter(is_candidate, order.merge_buckets(buckets))
+    others = filter(is_candidate, order.merge_buckets_in_order(buckets))
     return merge(individuals, others, key=order) if individuals else others
 
 
-def time_dependent_inputs(state: State, now: int) -> tuple[Sequence[Reservation], list[str]]:
+def reservations_and_releasable_gangs(state: State, now: int) -> tuple[Sequence[Reservation], list[str]]:
     """The reservations and the releasable gangs: the inputs of an attempt that can change by time alone."""
     return active_reservations(state, now), [root.subject for root in releasable_gangs(state, now)]
 
@@ -77,7 +83,7 @@ class _FitChecker:
     """Cached results of `CapacityBound` for the waiting entities in `state` at `now`."""
 
     def __init__(self, state: State, now: int) -> None:
-        reserved, released = time_dependent_inputs(state, now)
+        reserved, released = reservations_and_releasable_gangs(state, now)
         room = [(each.entities, each.priority, each.purpose, each.shares) for each in reserved]
         stamp = state.queue.last_changes[ChangeKind.FREED], room, released
         self.holds = [each for each in reserved if each.purpose is ReservationPurpose.LONG_WAIT]
@@ -88,18 +94,18 @@ class _FitChecker:
         self._has_plugins = bool(state.config.added_plugins)
 
     def may_start(self, entity: Entity, demand: Demand) -> bool:
-        """Whether `entity` may fit, by the module's rule. `candidate_buckets` has all entities that may."""
+        """Whether `entity` may fit outside the nodes that it avoids; on held ones only if it is exempt."""
         state, now = self._state, self._now
-        skipped = (each.node for each in refusals_to_skip(state, entity, now))
+        skipped = (each.node for each in refusals_still_in_force(state, entity, now))
         avoided = self._closed_nodes_for(entity.namespace, demand).union(skipped)
         if self.may_fit(demand, avoided=avoided):
             return True
         return self._is_exempt_from_any_hold(entity) and self.may_fit(demand, backfills=True, avoided=avoided)
 
-    def candidate_buckets(self, of_class: DemandClass) -> list[LazyBucket]:
+    def buckets_that_may_fit(self, of_class: DemandClass) -> list[LazyBucket]:
         """The entities of the class whose demands may be met, and those that may be exempt from a hold."""
         # A filter of another package can refuse a smaller Pod where it allows a larger one.
-        is_unknown, least = self._has_plugins and len(of_class.lines) > 1, of_class.least_demand
+        is_unknown, least = self._has_plugins and len(of_class.lines) > 1, of_class.lower_bound_demand
         if not (is_unknown or self.may_fit(least, backfills=bool(self.holds))):
             return []
         buckets: list[LazyBucket] = []
@@ -114,7 +120,7 @@ class _FitChecker:
                     )
                 )
         if self.holds:
-            as_long_as = None if self._may_have_backfiller(of_class) else self._is_ahead_of_a_holder
+            as_long_as = None if self._class_may_backfill_hold(of_class) else self._is_ahead_of_a_holder
             for part, heads in of_class.heads.items():
                 if as_long_as is None or as_long_as(heads[0][1]):
                     takes = partial(self._fits_only_on_held_nodes, part.namespace)
@@ -152,29 +158,29 @@ class _FitChecker:
     def _closed_nodes_for(self, namespace: str, demand: Demand) -> frozenset[str]:
         state = self._state
         is_closed = state.gpu.setbacks.device_errors and needs_plugin_devices(state, demand)
-        return frozenset(closed_nodes(state, namespace, self._now) if is_closed else ())
+        return frozenset(nodes_closed_by_device_errors(state, namespace, self._now) if is_closed else ())
 
     def _is_exempt_from_any_hold(self, entity: Entity) -> bool:
         return any(is_exempt_from_hold(self._state, entity, hold, self._now) for hold in self.holds)
 
-    def _may_have_backfiller(self, of_class: DemandClass) -> bool:
-        """False if no entity of the class is exempt from a hold by its deadline or by its owner."""
+    def _class_may_backfill_hold(self, of_class: DemandClass) -> bool:
+        """Whether an entity of the class may use held nodes, because of its deadline or its owner."""
         state, index = self._state, backfill_index(self._state, self._now)
         ends = [each.expected_end_us for each in self.holds if each.expected_end_us is not None]
-        if ends and index.any_ends_by(state, of_class, max(ends)):
+        if ends and index.any_entity_ends_by(state, of_class, max(ends)):
             return True
         return any(map(self._is_exempt_from_any_hold, index.entities_owned_by_pods(state, of_class)))
 
     def _is_ahead_of_a_holder(self, name: str) -> bool:
-        """Also True for a holder itself, whose turn does not follow from its queue position."""
+        """Whether entity `name` may hold nodes before some present holder, or is a holder itself."""
         state = self._state
         return (
             name in state.gpu.holds
-            or hold_order_key(state, state.queue.entities[name]) < self._last_holder_turn
+            or hold_order_key(state, state.queue.entities[name]) < self._last_holder_order_key
         )
 
     @cached_property
-    def _last_holder_turn(self) -> tuple[int, bool, int, int, int]:
+    def _last_holder_order_key(self) -> tuple[int, bool, int, int, int]:
         return max(
             hold_order_key(self._state, self._state.queue.entities[each.entity]) for each in self.holds
         )
@@ -189,8 +195,8 @@ class _FitChecker:
 
 def backfill_index(state: State, now: int) -> "BackfillIndex":
     """Return the current index of `state`. It is rebuilt when a Job or a Workload with a limit changes."""
-    found = state.cached(backfill_index, limits_revision(state), BackfillIndex)
-    found.catch_up(state, now)
+    found = state.cached(backfill_index, time_limits_revision(state), BackfillIndex)
+    found.index_changed_entities(state, now)
     return found
 
 
@@ -211,7 +217,7 @@ class BackfillIndex:
         self._classes: dict[Demand, _ClassEntries] = {}
         self._now = self._version = self._entries = 0
 
-    def catch_up(self, state: State, now: int) -> None:
+    def index_changed_entities(self, state: State, now: int) -> None:
         queue = state.queue
         if now < self._now or self._entries > 2 * len(queue.entities) + _SPARE_ENTRIES:
             self._classes, self._entries = {}, 0
@@ -221,13 +227,13 @@ class BackfillIndex:
                 self._index_entity(state, self._classes[of_class.rounded], name)
         self._version = queue.newest_version
 
-    def any_ends_by(self, state: State, of_class: DemandClass, moment: int) -> bool:
+    def any_entity_ends_by(self, state: State, of_class: DemandClass, moment: int) -> bool:
         """Whether an entity of the class must have ended by `moment` if it starts now."""
-        ends = self._entries_of(state, of_class).ends
+        ends = self._entries_of_class(state, of_class).ends
         while ends and ends[0][0] <= moment:
             _, version, name = ends[0]
             is_current = state.queue.version_of(name) == version
-            end = latest_end(state, _live_pending_pods(state, name), self._now) if is_current else None
+            end = latest_deadline(state, _live_pending_pods(state, name), self._now) if is_current else None
             if end is not None and end <= moment:
                 return True
             heappop(ends)
@@ -236,13 +242,12 @@ class BackfillIndex:
         return False
 
     def entities_owned_by_pods(self, state: State, of_class: DemandClass) -> Iterator[Entity]:
-        """The entities of the class whose Pods are all owned by other Pods."""
-        queue, owned = state.queue, self._entries_of(state, of_class).owned
+        queue, owned = state.queue, self._entries_of_class(state, of_class).owned
         for name in [name for name, version in owned.items() if queue.version_of(name) != version]:
             del owned[name]
         return map(queue.entities.__getitem__, owned)
 
-    def _entries_of(self, state: State, of_class: DemandClass) -> _ClassEntries:
+    def _entries_of_class(self, state: State, of_class: DemandClass) -> _ClassEntries:
         if (entries := self._classes.get(of_class.rounded)) is None:
             entries = self._classes[of_class.rounded] = _ClassEntries([], {})
             self._entries += 1
@@ -252,7 +257,7 @@ class BackfillIndex:
 
     def _index_entity(self, state: State, to: _ClassEntries, name: str) -> None:
         pods, version = _live_pending_pods(state, name), state.queue.version_of(name)
-        if (end := latest_end(state, pods, self._now)) is not None:
+        if (end := latest_deadline(state, pods, self._now)) is not None:
             heappush(to.ends, (end, version, name))
             self._entries += 1
         if all(pod.owner is not None for pod in pods):
@@ -261,4 +266,4 @@ class BackfillIndex:
 
 
 def _live_pending_pods(state: State, name: str) -> list[Pod]:
-    return [pod for pod in state.pending_of(state.queue.entities[name]) if pod.deletion is None]
+    return [pod for pod in state.pending_pods_of(state.queue.entities[name]) if pod.deletion is None]

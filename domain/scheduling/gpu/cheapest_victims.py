@@ -29,7 +29,7 @@ from ganger.domain.scheduling.gpu.victim_plan import (
     VictimPlanner,
 )
 from ganger.domain.scheduling.group_tree import PlacedPod
-from ganger.domain.scheduling.pod_rules import pod_rules_apply, pods_with_shapes
+from ganger.domain.scheduling.pod_rules import inter_pod_rules_apply, pods_with_shapes
 from ganger.domain.scheduling.policy import (
     ClearedGroup,
     NodeWithVictims,
@@ -38,8 +38,8 @@ from ganger.domain.scheduling.policy import (
     Units,
     VictimChoice,
 )
-from ganger.domain.scheduling.preemption import candidates_for_pod, units_by_node
-from ganger.domain.scheduling.reprieve import find_victims, remove_units
+from ganger.domain.scheduling.preemption import preemption_candidates_for_pod, units_by_node
+from ganger.domain.scheduling.reprieve import find_victims, remove_victims_from_usage
 from ganger.domain.scheduling.victims import DisruptionUnit
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
@@ -63,7 +63,6 @@ class NodeWithCost(NodeWithVictims, frozen=True):
 
 
 def victims_for_group(policy: Policy, group: ClearedGroup, now: int) -> VictimChoice:
-    """The cheapest victims that the search finds for `group`, and the nodes to nominate."""
 
     def place_group(usage: NodeUsage) -> Sequence[PlacedPod]:
         outcome = group.try_again(usage).outcome
@@ -76,12 +75,12 @@ def victims_for_group(policy: Policy, group: ClearedGroup, now: int) -> VictimCh
     planner = VictimPlanner(costs, search.resources, group.usage, goal.placed)
     results: list[tuple[EvictionCost, list[int], Sequence[PlacedPod]]] = []
     # Steps 2 to 4 of the module. A higher priority is tried only if this pool fails or violates a budget.
-    for pool in costs.pools_by_priority():
-        if search.try_victims(planner.choose_victims(goal.branch, pool)):
-            search.spare_one_by_one()
-        elif search.try_victims(pool):
-            search.spare_in_halves(costs.most_costly_first(pool[len(costs.terminating) :]))
-            search.spare_one_by_one()
+    for pool in costs.victim_pools_by_max_priority():
+        if search.adopt_victims_if_enough(planner.choose_victims(goal.branch, pool)):
+            search.spare_victims_one_by_one()
+        elif search.adopt_victims_if_enough(pool):
+            search.spare_victims_by_bisection(costs.most_costly_first(pool[len(costs.terminating) :]))
+            search.spare_victims_one_by_one()
         else:
             continue
         results.append((costs.cost(search.victims), sorted(search.victims), search.placed))
@@ -108,10 +107,10 @@ def preemption_nodes_for_pod(
     best: dict[str, NodeWithCost] = {}
     refusals = Counter[str]()
     # 1. Find the cheapest victims on each node. A node is settled once its victims violate no budget.
-    for pool in costs.pools_by_priority():
+    for pool in costs.victim_pools_by_max_priority():
         unsettled = nodes - {node for node, each in best.items() if not each.violations}
         on_node = units_by_node([costs.units[each] for each in pool], unsettled)
-        found, refusals = candidates_for_pod(policy, entity, on_node, now, most_costly_first)
+        found, refusals = preemption_candidates_for_pod(policy, entity, on_node, now, most_costly_first)
         for each in found:
             new = node_with_cost(
                 each.node, costs.with_whole_gangs([numbers[unit.name] for unit in each.victims])
@@ -128,8 +127,10 @@ def preemption_nodes_for_pod(
         return [PlacedPod(pod, shape, usage.names[row]) for row in place_pods(usage, shape, 1)]
 
     search = _VictimSearch(policy, entity, [pod], now, costs, place_pod, [PlacedPod(pod, shape, first.node)])
-    if len(first.victims) > 1 and search.try_victims([numbers[unit.name] for unit in first.victims]):
-        search.spare_one_by_one()
+    if len(first.victims) > 1 and search.adopt_victims_if_enough(
+        [numbers[unit.name] for unit in first.victims]
+    ):
+        search.spare_victims_one_by_one()
         if len(search.victims) < len(first.victims):
             best[search.placed[0].node] = node_with_cost(search.placed[0].node, search.victims)
     return list(best.values()), refusals
@@ -153,14 +154,14 @@ class _VictimSearch:
     ) -> None:
         self._state, self._costs, self._attempt = policy.state, costs, attempt
         self._new_usage = partial(policy.node_usage_for, entity, pods, now)
-        self._rules = pod_rules_apply(policy.state, pods)
+        self._rules = inter_pod_rules_apply(policy.state, pods)
         self._goal = Counter(each.shape.without_claims for each in goal)
         self._attempts_left = _MOST_PLACEMENTS // len(goal)
         usage = self._new_usage()
         self.resources = FreeResources(usage, costs, self._goal)
         self._demands = list(self.resources.demands.values()) if usage.profile.checks_resources else []
         self._room_now = [
-            sum(self.resources.fitting_without_victims(each).values()) for each in self._demands
+            sum(self.resources.pods_fitting_without_victims(each).values()) for each in self._demands
         ]
         self.victims: set[int] = set()
         self.placed = goal
@@ -168,12 +169,12 @@ class _VictimSearch:
         self._surplus: list[int] = []
         """For each demand: how many more Pods than needed fit by resources once the victims are gone."""
 
-    def try_victims(self, victims: Collection[int] | None) -> bool:
+    def adopt_victims_if_enough(self, victims: Collection[int] | None) -> bool:
         """Adopt `victims` and the rest of each gang that they break, if the goal is then reached."""
         if victims is None:
             return False
         whole = self._costs.with_whole_gangs(victims)
-        placed = self._attempt(self._usage_without(whole))
+        placed = self._attempt(self._usage_without_victims(whole))
         if self._goal - Counter(each.shape.without_claims for each in placed):
             return False
         self.victims, self.placed, self._free = whole, placed, self.resources.free_after_eviction({}, whole)
@@ -183,30 +184,31 @@ class _VictimSearch:
         ]
         return True
 
-    def spare_in_halves(self, victims: Sequence[int]) -> None:
+    def spare_victims_by_bisection(self, victims: Sequence[int]) -> None:
         """Spare `victims` all at once, or else half by half. A long list then needs few attempts."""
-        if not self._try_spare(victims) and len(victims) > 1:
-            self.spare_in_halves(victims[: len(victims) // 2])
-            self.spare_in_halves(victims[len(victims) // 2 :])
+        if not self._try_to_spare_victims(victims) and len(victims) > 1:
+            self.spare_victims_by_bisection(victims[: len(victims) // 2])
+            self.spare_victims_by_bisection(victims[len(victims) // 2 :])
 
-    def spare_one_by_one(self) -> None:
-        """Spare victims until none can be spared."""
+    def spare_victims_one_by_one(self) -> None:
         costs, before = self._costs, None
         while before != self.victims:
             before = self.victims
             gangs = {member: members for members in costs.gangs_below_minimum(before) for member in members}
             for victim in costs.most_costly_first(before.difference(costs.terminating)):
                 members = gangs.get(victim, [victim])
-                if victim == members[0] and not self._try_spare(members) and len(members) > 1:
+                if victim == members[0] and not self._try_to_spare_victims(members) and len(members) > 1:
                     # The gang may retain its minimum if it loses only its members on the preemptor's nodes.
                     nodes = {each.node for each in self.placed}
-                    self._try_spare([each for each in members if not costs.units[each].has_pod_on(nodes)])
+                    self._try_to_spare_victims(
+                        [each for each in members if not costs.units[each].has_pod_on(nodes)]
+                    )
         # Terminating Pods cost nothing, but the preemptor should wait only for those that are in its way.
-        self.spare_in_halves(sorted(self.victims.intersection(costs.terminating)))
+        self.spare_victims_by_bisection(sorted(self.victims.intersection(costs.terminating)))
         if self._attempts_left <= 0:
             self._reprieve_in_place()
 
-    def _try_spare(self, spared: Collection[int]) -> bool:
+    def _try_to_spare_victims(self, spared: Collection[int]) -> bool:
         """Take `spared` out of the victims if the goal is still reached; return whether that was done."""
         spared = self.victims.intersection(spared)
         # Most victims are needed for their resources, which is known without an attempt.
@@ -217,21 +219,21 @@ class _VictimSearch:
         if self._attempts_left <= 0 or self._costs.with_whole_gangs(self.victims - spared) == self.victims:
             return False
         self._attempts_left -= 1
-        return self.try_victims(self.victims - spared)
+        return self.adopt_victims_if_enough(self.victims - spared)
 
     def _reprieve_in_place(self) -> None:
         """Reprieve victims as kube-scheduler does: with the preemptor's Pods fixed on their nodes."""
-        usage, units = self._usage_without(self.victims), self._costs.units
+        usage, units = self._usage_without_victims(self.victims), self._costs.units
         placed = [(shape, usage.columns.row[node]) for _, shape, node in self.placed]
         chosen = [units[each] for each in self.victims]
         needed = {
             unit.name for unit in find_victims(self._state, usage, chosen, (), placed, rules=self._rules)
         }
-        self.try_victims([each for each in self.victims if units[each].name in needed])
+        self.adopt_victims_if_enough([each for each in self.victims if units[each].name in needed])
 
-    def _usage_without(self, victims: Collection[int]) -> NodeUsage:
+    def _usage_without_victims(self, victims: Collection[int]) -> NodeUsage:
         usage = self._new_usage()
-        remove_units(
+        remove_victims_from_usage(
             self._state, usage, [self._costs.units[each] for each in sorted(victims)], rules=self._rules
         )
         return usage

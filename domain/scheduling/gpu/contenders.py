@@ -12,10 +12,10 @@ from itertools import chain, islice
 from typing import Final, TypeAlias
 
 from ganger.domain.kube.policy import FAIR
-from ganger.domain.scheduling.gpu.avoided_nodes import refusals_of
+from ganger.domain.scheduling.gpu.avoided_nodes import node_refusals_of_job
 from ganger.domain.state.demand_classes import DemandClass, Head
 from ganger.domain.state.queue import Entity
-from ganger.domain.state.refused import TIMESTAMP, Demand, EntityQueue
+from ganger.domain.state.refused_entities import TIMESTAMP, Demand, EntityQueue
 from ganger.domain.state.state import State
 
 IsExcluded: TypeAlias = Callable[[Entity, DemandClass], bool]
@@ -37,12 +37,12 @@ def earliest_hold_time(state: State, entity: Entity) -> int | None:
     return begin if pause is None else max(begin, pause.until_us)
 
 
-def may_hold(state: State, entity: Entity, now: int) -> bool:
+def may_hold_nodes_now(state: State, entity: Entity, now: int) -> bool:
     return (begin := earliest_hold_time(state, entity)) is not None and begin <= now
 
 
 def hold_order_key(state: State, entity: Entity) -> tuple[int, bool, int, int, int]:
-    """The sort key for holding. A newly overdue gang comes last, so it never displaces a holder.
+    """Return the key that orders gangs for holding nodes. A newly overdue gang never displaces a holder.
 
     Apart from holders, the entities of a `Part` have their turns in the order of the queue.
     """
@@ -87,14 +87,14 @@ class HoldContenders:
                 names.append(name)
         self._listed = {name: queue.entities[name] for name in names}
 
-    def overdue(self, is_excluded: IsExcluded) -> Iterator[Entity]:
+    def gangs_eligible_to_hold(self, is_excluded: IsExcluded) -> Iterator[Entity]:
         """The contenders that may hold now, in their turn. A holder is never excluded."""
         state, turn = self._state, partial(hold_order_key, self._state)
         listed = sorted(
-            (each for each in self._listed.values() if may_hold(state, each, self._now)), key=turn
+            (each for each in self._listed.values() if may_hold_nodes_now(state, each, self._now)), key=turn
         )
         unlisted = [
-            self._overdue_heads(each, heads, is_excluded)
+            self._bucket_heads_eligible_to_hold(each, heads, is_excluded)
             for each in self._unlisted
             for heads in each.heads.values()
         ]
@@ -103,29 +103,29 @@ class HoldContenders:
             if of_class is None or not is_excluded(entity, of_class):
                 yield entity
 
-    def next_begin(self) -> int | None:
-        """The first later time from which on a contender may hold."""
+    def next_hold_eligibility_time(self) -> int | None:
+        """Return the next time at which a further gang may hold nodes; None if there is none."""
         entities = list(self._listed.values())
         for each in self._unlisted:
             for heads in each.heads.values():
                 young = self._unlisted_contenders(
-                    each, heads, range(self._count_past_hold_after(heads), len(heads))
+                    each, heads, range(self._count_heads_waited_hold_after(heads), len(heads))
                 )
                 entities += young if each.rounded.is_admitted else islice(young, 1)
         begins = (earliest_hold_time(self._state, each) for each in entities)
         return min((at for at in begins if at is not None and at > self._now), default=None)
 
-    def _overdue_heads(
+    def _bucket_heads_eligible_to_hold(
         self, of_class: DemandClass, heads: list[Head], is_excluded: IsExcluded
     ) -> Iterator[Entity]:
-        count = len(heads) if of_class.rounded.is_admitted else self._count_past_hold_after(heads)
+        count = len(heads) if of_class.rounded.is_admitted else self._count_heads_waited_hold_after(heads)
         for entity in self._unlisted_contenders(of_class, heads, range(count)):
             if is_excluded(entity, of_class):
                 return
-            if may_hold(self._state, entity, self._now):
+            if may_hold_nodes_now(self._state, entity, self._now):
                 yield entity
 
-    def _count_past_hold_after(self, heads: list[Head]) -> int:
+    def _count_heads_waited_hold_after(self, heads: list[Head]) -> int:
         if self._hold_after_us is None:
             return 0
         first_young = *heads[0][0][:TIMESTAMP], self._now - self._hold_after_us + 1
@@ -134,7 +134,6 @@ class HoldContenders:
     def _unlisted_contenders(
         self, of_class: DemandClass, heads: list[Head], indexes: range
     ) -> Iterator[Entity]:
-        """The contenders among `heads` at `indexes`, without those that are listed."""
         for _, name, demand in map(heads.__getitem__, indexes):
             if name not in self._listed and self._is_contender(of_class, name, demand):
                 yield self._state.queue.entities[name]
@@ -152,38 +151,38 @@ class HoldContenders:
             for _, name in bucket:
                 firsts.setdefault((entities[name].namespace, _claim_specs_of(state, entities[name])), name)
             return list(firsts.values())
-        names = self._first_per_setback(bucket)
+        names = self._first_entity_per_setback(bucket)
         if not state.gpu.turns or len(parts := of_class.lines[demand]) == 1:
             return names
         heads: dict[str, Entity] = {}
         for part in sorted(parts, reverse=True):
-            leading = self._first_per_setback(parts[part])
-            if self._setbacks_of(leading[-1]) is None:
+            leading = self._first_entity_per_setback(parts[part])
+            if self._setback_grouping_key(leading[-1]) is None:
                 heads[part.namespace] = entities[leading.pop()]
             names += leading
         return [*names, *(each.name for each in nsmallest(1, heads.values(), partial(hold_order_key, state)))]
 
-    def _first_per_setback(self, bucket: EntityQueue) -> list[str]:
+    def _first_entity_per_setback(self, bucket: EntityQueue) -> list[str]:
         """Return the first entity of `bucket` with no setback, and before it the first with each one."""
         firsts: dict[Hashable, str] = {}
         for _, name in bucket:
-            firsts.setdefault(self._setbacks_of(name), name)
+            firsts.setdefault(self._setback_grouping_key(name), name)
             if None in firsts:
                 break
         return list(firsts.values())
 
-    def _setbacks_of(self, name: str) -> Hashable:
+    def _setback_grouping_key(self, name: str) -> Hashable:
         """Return what the hold of entity `name` depends on besides demand and wait; None if nothing."""
         state = self._state
         root = state.group_of(name)
         if name in self._with_kept_room or (root is not None and state.has_minimum(root)):
             return _NEEDS_NO_HOLD
-        refusing = frozenset(each.node for each in refusals_of(state, state.queue.entities[name]))
+        refusing = frozenset(each.node for each in node_refusals_of_job(state, state.queue.entities[name]))
         return (refusing, name in state.gpu.ahead) if refusing or name in state.gpu.ahead else None
 
 
 def _claim_specs_of(state: State, entity: Entity) -> Hashable:
     """Return the specs of the ResourceClaims of each Pod of `entity`. A demand leaves them out."""
     claims, counted = state.devices.claims, state.gpu_claims.pods
-    keys = (sorted(counted[pod.key].claims) for pod in state.pending_of(entity) if pod.key in counted)
+    keys = (sorted(counted[pod.key].claims) for pod in state.pending_pods_of(entity) if pod.key in counted)
     return tuple(tuple(claims[key].spec if key in claims else None for key in of_pod) for of_pod in keys)

@@ -18,7 +18,6 @@ from ganger.domain.state.state import State
 
 
 def nodes_fitting_if_empty(usage: NodeUsage, shape: PodShape) -> Mask:
-    """The nodes that could take a Pod of `shape` if they were empty."""
     ask = usage.request_vector(shape)
     mask: Mask = node_eligibility(usage, shape).allowed & (not ask.unknown)
     for column, amount in ask.columns:
@@ -30,7 +29,7 @@ def gpus_on_contested_nodes(state: State) -> Mapping[str, int]:
     """The GPUs that each namespace uses on the nodes that waiting Pods of several namespaces could use."""
     if not len(state.nodes):
         return state.gpu.in_use
-    waiting = set(_awaited_pools(state))
+    waiting = set(_pools_awaited_by_namespaces(state))
     stamp = state.nodes.current_columns(), waiting
     if not (nodes := state.cached(_uncontested_nodes, stamp, lambda: _uncontested_nodes(state, waiting))):
         return state.gpu.in_use
@@ -38,7 +37,7 @@ def gpus_on_contested_nodes(state: State) -> Mapping[str, int]:
     return {namespace: gpus - elsewhere[namespace] for namespace, gpus in state.gpu.in_use.items()}
 
 
-def _awaited_pools(state: State) -> Iterator[tuple[str, PodShape]]:
+def _pools_awaited_by_namespaces(state: State) -> Iterator[tuple[str, PodShape]]:
     """The namespaces with the pools that they wait for. Of the entities not tried yet, the first counts."""
     named, claims = state.gpu_claims.named, bool(state.gpu_claims.pods)
     queue = state.queue
@@ -50,14 +49,14 @@ def _awaited_pools(state: State) -> Iterator[tuple[str, PodShape]]:
     ]
     for namespace, line in queue.without_demand.lines.items():
         first = queue.entities[line[0][1]]
-        shapes += {(namespace, pod.spec.shape) for pod in state.pending_of(first)}
+        shapes += {(namespace, pod.spec.shape) for pod in state.pending_pods_of(first)}
     for namespace, shape in shapes:
-        if (pool := _pool_shape(shape, named)).requests or claims:
+        if (pool := _node_pool_selecting_shape(shape, named)).requests or claims:
             yield namespace, pool
 
 
 @lru_cache(maxsize=4096)
-def _pool_shape(shape: PodShape, named: tuple[str, ...]) -> PodShape:
+def _node_pool_selecting_shape(shape: PodShape, named: tuple[str, ...]) -> PodShape:
     """The parts of `shape` that choose its pool, which many shapes share."""
     return PodShape(
         requests=tuple((name, 1) for name, _ in shape.requests if is_gpu(name, named)),
@@ -79,7 +78,7 @@ def _uncontested_nodes(state: State, waiting: set[tuple[str, PodShape]]) -> froz
 
 def _gpus_by_namespace_on(state: State, nodes: frozenset[str]) -> Counter[str]:
     """The GPUs in use on `nodes`, by namespace. Only the nodes that have changed are counted again."""
-    cache, changed = state.pods_by_node.cache_for(_gpus_by_namespace_on)
+    cache, changed = state.pods_by_node.cache_and_changed_nodes(_gpus_by_namespace_on)
     if cache.get("nodes") != nodes:
         cache.update(nodes=nodes, by_node={}, total=Counter())
         changed |= nodes

@@ -19,11 +19,17 @@ from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.greedy import Numbers
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.scheduling.gpu.expected_ends import HAS_ROOM, NEVER, EndingPod, Forecast, cache_by_node
+from ganger.domain.scheduling.gpu.expected_ends import (
+    HAS_ROOM,
+    NEVER,
+    EndingPod,
+    Forecast,
+    cache_and_changed_nodes,
+)
 from ganger.domain.scheduling.gpu.reservation import NodeReservation
 from ganger.domain.scheduling.group_to_try import GroupToTry
-from ganger.domain.scheduling.group_tree import PlacedPod, forget_assumed, schedule_tree
-from ganger.domain.scheduling.reprieve import remove_units, restore_units
+from ganger.domain.scheduling.group_tree import PlacedPod, schedule_tree, unassume_placed_pods
+from ganger.domain.scheduling.reprieve import remove_victims_from_usage, restore_victims_to_usage
 from ganger.domain.scheduling.victims import DisruptionUnit, UnitKind
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
@@ -45,7 +51,7 @@ def with_plain_gpu_request(state: State, shape: PodShape) -> PodShape:
     return replace(shape, from_devices=tuple(name for name in shape.from_devices if name != GPU_DEVICES))
 
 
-def soonest_reservations(
+def reservations_free_soonest(
     state: State, usage: NodeUsage, wanted: WantedPods, domains: Iterable[Rows] | None = None
 ) -> list[NodeReservation]:
     """The capacity for the `wanted` Pods, all in one of `domains`; empty if there would never be enough."""
@@ -59,7 +65,7 @@ def soonest_reservations_and_end(
     domains: Iterable[Rows] | None,
     held: Mapping[str, int] | None = None,
 ) -> tuple[list[NodeReservation], int]:
-    """Like `soonest_reservations`, with the expected end.
+    """Return the capacity for the `wanted` Pods that is expected to be free first, and when it is.
 
     Places beyond the `held` count only if ready now.
     """
@@ -68,7 +74,7 @@ def soonest_reservations_and_end(
     if ask.unknown or not len(usage):
         return [], NEVER
     # 1. Find when each place of each node is expected to be ready.
-    ready = _slot_ready_times(forecast, usage, wanted._replace(shape=shape))
+    ready = _times_each_pod_slot_frees(forecast, usage, wanted._replace(shape=shape))
     if held is not None:
         counts = np.zeros(len(usage), dtype=np.int64)
         for node in held.keys() & usage.columns.row.keys():
@@ -90,7 +96,9 @@ def soonest_reservations_and_end(
         in_time = np.count_nonzero(places <= end, axis=0)
         chosen, pods = rows[in_time > 0], in_time[in_time > 0]
         if pods.sum() > wanted.pods:
-            just_taken = [_gpus_just_taken(forecast, usage.names[row], wanted) for row in chosen.tolist()]
+            just_taken = [
+                _gpus_taken_by_newer_pods(forecast, usage.names[row], wanted) for row in chosen.tolist()
+            ]
             ranked = (free[chosen] + np.array(just_taken)).argsort(kind="stable")
             ranked = ranked[: pods[ranked].cumsum().searchsorted(wanted.pods) + 1]
             chosen, pods = chosen[ranked], pods[ranked]
@@ -102,7 +110,7 @@ def soonest_reservations_and_end(
     return [NodeReservation(usage.names[row], wanted.shape, number) for row, number in shares], end
 
 
-def _gpus_just_taken(forecast: Forecast, node: str, wanted: WantedPods) -> int:
+def _gpus_taken_by_newer_pods(forecast: Forecast, node: str, wanted: WantedPods) -> int:
     """The GPUs of the Pods on `node` that were queued after the gang and have started within this second.
 
     They count as free. Otherwise each new Pod would draw the hold to its node, and so release an empty node
@@ -115,7 +123,7 @@ def _gpus_just_taken(forecast: Forecast, node: str, wanted: WantedPods) -> int:
     )
 
 
-def _slot_ready_times(forecast: Forecast, usage: NodeUsage, wanted: WantedPods) -> Numbers:
+def _times_each_pod_slot_frees(forecast: Forecast, usage: NodeUsage, wanted: WantedPods) -> Numbers:
     """When each place for the gang's Pods is expected to be ready, or NEVER: shape (places, N)."""
     state, now, columns = forecast.state, forecast.now, usage.columns
     requests = [(columns.column[PODS], 1), *usage.request_vector(wanted.shape).columns]
@@ -126,7 +134,7 @@ def _slot_ready_times(forecast: Forecast, usage: NodeUsage, wanted: WantedPods) 
     most = 1 if wanted.shape.host_ports else min(most, wanted.pods)
     root = state.group_of(wanted.gang)
     gang = wanted.gang if root is not None and state.has_bound_pods(root) else ""
-    cache, changed = cache_by_node(state, (gang, named, most, forecast.evicts_below))
+    cache, changed = cache_and_changed_nodes(state, (gang, named, most, forecast.evicts_below))
     if "times" not in cache:
         times, valid = (np.full(size, -NEVER) for size in ((2, most, len(usage)), (2, len(usage))))
         cache.update(free=free, times=times, valid=valid)
@@ -136,7 +144,9 @@ def _slot_ready_times(forecast: Forecast, usage: NodeUsage, wanted: WantedPods) 
     outdated[[columns.row[node] for node in changed if node in columns.row]] = True
     for row in np.flatnonzero(outdated).tolist():
         node = columns.names[row]
-        places = _node_slot_endings(forecast.ending_pods(node, gang), named, free[:, row].tolist(), most)
+        places = _last_blocker_times_per_slot(
+            forecast.ending_pods(node, gang), named, free[:, row].tolist(), most
+        )
         since[:, row], deadline[:, row] = zip(*places, strict=True) if most else ((), ())
         valid[:, row] = forecast.node_forecast(node)[1:3]
     changed.clear()
@@ -146,19 +156,19 @@ def _slot_ready_times(forecast: Forecast, usage: NodeUsage, wanted: WantedPods) 
     return ready
 
 
-def _node_slot_endings(
-    endings: Sequence[EndingPod], asked: Sequence[tuple[str, int]], free: Sequence[int], most: int
+def _last_blocker_times_per_slot(
+    endings: Sequence[EndingPod], requests: Sequence[tuple[str, int]], free: Sequence[int], most: int
 ) -> list[tuple[int, int]]:
     """For each of `most` places on a node, `since_us` and `deadline_us` of the last ending that it needs."""
 
     def count_fitting_pods(available: Sequence[int]) -> int:
-        return min(most, *(has // each for has, (_, each) in zip(available, asked, strict=True)))
+        return min(most, *(has // each for has, (_, each) in zip(available, requests, strict=True)))
 
     places = [(0, HAS_ROOM)] * count_fitting_pods(free)
     for each in endings:
         if len(places) == most:
             break
-        free = [room + each.takes.get(name, 0) for room, (name, _) in zip(free, asked, strict=True)]
+        free = [room + each.takes.get(name, 0) for room, (name, _) in zip(free, requests, strict=True)]
         places += [(each.since_us, each.deadline_us)] * (count_fitting_pods(free) - len(places))
     return places + [(-NEVER, NEVER)] * (most - len(places))
 
@@ -181,20 +191,20 @@ def soonest_tree_placement(
         ends.append(end)
         ending.append(DisruptionUnit(UnitKind.POD, 0, tuple(pod for _, pod in some)))
 
-    def place_without_units(count: int) -> list[PlacedPod]:
+    def place_after_pods_end(count: int) -> list[PlacedPod]:
         nonlocal gone
-        change = remove_units if count > gone else restore_units
+        change = remove_victims_from_usage if count > gone else restore_victims_to_usage
         change(state, usage, ending[min(gone, count) : max(gone, count)], rules=rules)
         gone = count
         outcome = schedule_tree(root, usage)
-        forget_assumed(placed := outcome.placed if outcome.succeeded else [], usage)
+        unassume_placed_pods(placed := outcome.placed if outcome.succeeded else [], usage)
         return placed
 
     # 2. If the gang fits without all units, find by bisection how many units must end.
-    if not place_without_units(len(ending)):
+    if not place_after_pods_end(len(ending)):
         return [], NEVER
-    fewest = bisect_left(range(len(ending)), True, key=lambda count: bool(place_without_units(count)))
-    return place_without_units(fewest), ends[fewest]
+    fewest = bisect_left(range(len(ending)), True, key=lambda count: bool(place_after_pods_end(count)))
+    return place_after_pods_end(fewest), ends[fewest]
 
 
 def blocking_pods_by_node(state: State, gang: str, shares: Iterable[NodeReservation]) -> dict[str, list[Pod]]:

@@ -14,8 +14,8 @@ from typing import Any, Final, NamedTuple
 from ganger.domain.kube.resources import PODS
 from ganger.domain.kube.times import LATEST
 from ganger.domain.scheduling.gpu.reservation import NodeReservation
-from ganger.domain.scheduling.victims import never_preempts, unit_priority
-from ganger.domain.state.deadlines import deadline_of, limits_revision
+from ganger.domain.scheduling.victims import never_preempts, priority_as_victim
+from ganger.domain.state.deadlines import deadline_of, time_limits_revision
 from ganger.domain.state.gpu.pauses import preemption_pause
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
@@ -49,14 +49,14 @@ class NodeForecast(NamedTuple):
 
 
 def is_expected_to_end(pod: Pod) -> bool:
-    """False for Pods that run on: those of a DaemonSet or a Deployment, and static Pods."""
+    """Whether `pod` ends by itself. Those of a DaemonSet or a Deployment, and static Pods, run on."""
     return pod.spec.ends or pod.run_us is not None or pod.deletion is not None
 
 
-def cache_by_node(state: State, about: Hashable) -> tuple[dict[str, Any], set[str]]:
-    """`PodsByNode.cache_for`, emptied when the nodes change, or an object that may set a deadline."""
-    cache, changed = state.pods_by_node.cache_for(about)
-    columns, revision = state.nodes.current_columns(), (limits_revision(state), state.observed)
+def cache_and_changed_nodes(state: State, about: Hashable) -> tuple[dict[str, Any], set[str]]:
+    """Return a cache and the nodes whose Pods changed. A change of nodes or of deadlines empties it."""
+    cache, changed = state.pods_by_node.cache_and_changed_nodes(about)
+    columns, revision = state.nodes.current_columns(), (time_limits_revision(state), state.observed)
     if cache.get("columns") is not columns or cache["revision"] != revision:
         cache.clear()
         cache.update(columns=columns, revision=revision)
@@ -64,13 +64,13 @@ def cache_by_node(state: State, about: Hashable) -> tuple[dict[str, Any], set[st
 
 
 class Forecast:
-    """The expected ends in `state`, seen at `now` by the entity `gang`, or by any preemptor of `priority`."""
+    """Estimates when the running Pods end, as seen at `now` by `gang`, or by a preemptor of `priority`."""
 
     def __init__(self, state: State, now: int, gang: str = "", *, priority: int | None = None) -> None:
         self.state, self.now = state, now
         can_evict = priority is not None and _has_lower_priority_pods(state, priority)
-        self.evicts_below = priority if can_evict else _preemption_priority(state, gang, now)
-        known, changed = cache_by_node(state, (Forecast, self.evicts_below))
+        self.evicts_below = priority if can_evict else _priority_if_able_to_preempt(state, gang, now)
+        known, changed = cache_and_changed_nodes(state, (Forecast, self.evicts_below))
         self._nodes: dict[str, NodeForecast] = known.setdefault("nodes", {})
         while changed:
             self._nodes.pop(changed.pop(), None)
@@ -82,7 +82,7 @@ class Forecast:
         return found
 
     def ending_pods(self, node: str, gang: str) -> list[EndingPod]:
-        """The endings on `node`, without the running members of the entity `gang`."""
+        """Return the Pods on `node` that are expected to end, soonest first, without `gang`'s members."""
         name, endings = self.state.entity_name, self.node_forecast(node).endings
         return [each for each in endings if not each.pod.group or each.pod.deletion or name(each.pod) != gang]
 
@@ -117,8 +117,8 @@ class Forecast:
         state, now, endings, until = self.state, self.now, [], NEVER
         stuck, below = state.gpu.setbacks.stuck, self.evicts_below
         for pod in (state.pods[key] for key in state.pods_by_node.pods_on(node) if key not in stuck):
-            since, deadline = _age_start_time(pod), deadline_of(state, pod, now)
-            if below is not None and unit_priority(state, pod) < below and state.may_evict(pod):
+            since, deadline = _start_of_running_or_stopping(pod), deadline_of(state, pod, now)
+            if below is not None and priority_as_victim(state, pod) < below and state.may_evict(pod):
                 since, deadline = 0, HAS_ROOM
             elif not is_expected_to_end(pod):
                 if deadline is None:
@@ -138,7 +138,7 @@ class Forecast:
         return NodeForecast(endings, now, until, state.nodes.free(node), {})
 
 
-def _preemption_priority(state: State, gang: str, now: int) -> int | None:
+def _priority_if_able_to_preempt(state: State, gang: str, now: int) -> int | None:
     """The priority of the entity `gang` if it may preempt at `now`, and there are lower priorities."""
     if (entity := state.queue.entities.get(gang)) is None:
         return None
@@ -146,7 +146,7 @@ def _preemption_priority(state: State, gang: str, now: int) -> int | None:
         return None
     if not _has_lower_priority_pods(state, entity.priority):
         return None
-    return None if never_preempts(state, entity, state.pending_of(entity)) else entity.priority
+    return None if never_preempts(state, entity, state.pending_pods_of(entity)) else entity.priority
 
 
 def _has_lower_priority_pods(state: State, priority: int) -> bool:
@@ -162,7 +162,7 @@ def _requests_by_node(shares: Iterable[NodeReservation]) -> dict[str, dict[str, 
     return by_node
 
 
-def _age_start_time(pod: Pod) -> int | None:
+def _start_of_running_or_stopping(pod: Pod) -> int | None:
     """When the age of `pod` begins. A Pod that hangs in starting or stopping ages too, so holds expire."""
     if pod.deletion is not None:
         return pod.deletion.at

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
-from ganger.domain.state.gpu.minimum import followers_complete_minimum
+from ganger.domain.state.gpu.minimum import has_minimum_with_followers
 from ganger.domain.state.objects import Followers, Group, Pod, RarePodFields
 from ganger.domain.state.state import State
 
@@ -21,7 +21,9 @@ def leader_subgroups(state: State, group: Group, members: Sequence[Member]) -> t
     subgroups = []
     for leader, seen in members:
         followers = group.followers_of(leader) or Followers(leader.name, 0)
-        stand_ins = [_make_stand_in(leader, followers, number) for number in range(followers.count)]
+        stand_ins = [
+            _make_follower_placeholder(leader, followers, number) for number in range(followers.count)
+        ]
         shape = replace(stand_ins[0].spec.shape, peer=seen.peer) if stand_ins else seen
         subgroup = replace(group, min_count=1 + followers.count, topology_key=followers.topology_key)
         subgroups.append(
@@ -30,9 +32,9 @@ def leader_subgroups(state: State, group: Group, members: Sequence[Member]) -> t
     return tuple(subgroups)
 
 
-def with_stand_ins(state: State, group: Group | None, pending: Sequence[Pod]) -> list[Pod]:
-    """The `pending` Pods of `group`, and the stand-ins that are tried with them."""
-    if group is None or not followers_complete_minimum(state, group):
+def with_follower_placeholders(state: State, group: Group | None, pending: Sequence[Pod]) -> list[Pod]:
+    """Return the `pending` Pods, plus stand-ins for the Pods that an operator creates after them."""
+    if group is None or not has_minimum_with_followers(state, group):
         return list(pending)
     return [
         pod
@@ -41,7 +43,7 @@ def with_stand_ins(state: State, group: Group | None, pending: Sequence[Pod]) ->
     ]
 
 
-def _make_stand_in(leader: Pod, followers: Followers, number: int) -> Pod:
+def _make_follower_placeholder(leader: Pod, followers: Followers, number: int) -> Pod:
     """A follower with its leader's labels and rules about other Pods, no claims, and an unused key."""
     spec = leader.spec
     if followers.spec is not None:

@@ -27,16 +27,16 @@ from ganger.domain.scheduling.gpu.draining import (
     with_plain_gpu_request,
 )
 from ganger.domain.scheduling.gpu.expected_ends import HAS_ROOM, NEVER, EndingPod, Forecast
-from ganger.domain.scheduling.gpu.group_preparation import prepare_group
+from ganger.domain.scheduling.gpu.group_preparation import prepare_group_for_attempt
 from ganger.domain.scheduling.gpu.reservation import NodeReservation, apply_reservations
 from ganger.domain.scheduling.group_to_try import GroupToTry, build_group_to_try, pods_to_try
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
-from ganger.domain.scheduling.pod_rules import pod_rules_apply, pods_with_shapes
+from ganger.domain.scheduling.pod_rules import inter_pod_rules_apply, pods_with_shapes
 from ganger.domain.state.objects import PREEMPT_LOWER, Group, Pod
 from ganger.domain.state.queue import Entity
-from ganger.domain.state.refused import Demand
+from ganger.domain.state.refused_entities import Demand
 from ganger.domain.state.state import State
-from ganger.domain.state.unread_claims import evaluable_claimant
+from ganger.domain.state.unread_claims import claims_that_can_be_evaluated
 
 
 class HoldChoice(NamedTuple):
@@ -75,13 +75,15 @@ class HoldCandidate:
             self.eligible |= mask
             with_gpus |= mask & bool(usage.request_vector(shape).gpus)
         self.contested = with_gpus if with_gpus.any() else self.eligible
-        self._closed = avoided_nodes.closed_nodes(state, entity.namespace, forecast.now)
-        refusals = avoided_nodes.refusals_of(state, entity)
+        self._closed = avoided_nodes.nodes_closed_by_device_errors(state, entity.namespace, forecast.now)
+        refusals = avoided_nodes.node_refusals_of_job(state, entity)
         self._avoided = [each.node for each in refusals]
-        if refusals and not self._choose_capacity(None).room:
+        if refusals and not self._choose_capacity_to_hold(None).room:
             self._avoided = [each.node for each in refusals if forecast.now < each.until_us]
 
-    def with_forecast(self, forecast: Forecast, kept: Sequence[NodeReservation]) -> "HoldCandidate | None":
+    def copy_with_new_forecast(
+        self, forecast: Forecast, kept: Sequence[NodeReservation]
+    ) -> "HoldCandidate | None":
         """This candidate with a new forecast for the same nodes; None if its Pod shapes may have changed."""
         if self._config is not forecast.state.config or not self._has_stable_shapes():
             return None
@@ -93,16 +95,16 @@ class HoldCandidate:
         state = self._forecast.state
         if state.gpu.setbacks.has_refusing_nodes:
             return False
-        return not (state.has_claims(self._pods) or pod_rules_apply(state, self._pods))
+        return not (state.has_claims(self._pods) or inter_pod_rules_apply(state, self._pods))
 
-    def soonest_choice(self, held: tuple[HeldRoom, ...] | None = None) -> HoldChoice:
+    def capacity_free_soonest(self, held: tuple[HeldRoom, ...] | None = None) -> HoldChoice:
         """The capacity expected to be free first. Capacity beyond what is `held` counts only if free now."""
         if held not in self._choices:
             nodes = None if held is None else Counter(each.node for each in held for _ in range(each.pods))
-            self._choices[held] = self._choose_capacity(nodes)
+            self._choices[held] = self._choose_capacity_to_hold(nodes)
         return self._choices[held]
 
-    def _choose_capacity(self, held: Mapping[str, int] | None) -> HoldChoice:
+    def _choose_capacity_to_hold(self, held: Mapping[str, int] | None) -> HoldChoice:
         forecast, entity, pods, state = self._forecast, self._entity, self._pods, self._forecast.state
         if not self.eligible.any() or (
             not entity.is_pod and _depends_on_terminating_pods(state, entity, pods)
@@ -114,7 +116,7 @@ class HoldCandidate:
         avoided_nodes.exclude_nodes(usage, self._avoided)
         avoided_nodes.exclude_node_devices(usage, self._closed)
         avoided_nodes.exclude_dra_gpus(usage, map(usage.names.__getitem__, np.flatnonzero(self._wrong_gpus)))
-        root = _minimal_tree(state, entity, self._members)
+        root = _group_tree_at_minimum(state, entity, self._members)
         plain, key = {replace(shape, peer=None) for shape in self._shapes}, root.group.topology_key
         is_plain = root.is_leaf and len(plain) == 1 and not root.leader_subgroups and not (key and root.bound)
         # 2. Where resources alone decide, count the Pods that fit on each node. That is far faster.
@@ -128,9 +130,9 @@ class HoldCandidate:
             counts, like = sorted((each.node, each.pods) for each in shares), min(pod.key for pod in pods)
             return HoldChoice(tuple(HeldRoom(node=node, pod=like, pods=count) for node, count in counts), end)
         # 3. Otherwise, try the gang with the filters, without the Pods that are expected to end first.
-        if usage.claims is not None and any(_claims_counted_gpus(state, pod) for pod in pods):
+        if usage.claims is not None and any(_pod_claims_dra_gpus(state, pod) for pod in pods):
             usage.claims.disable_plugin(DynamicResources.name)
-        rules = pod_rules_apply(state, pods)
+        rules = inter_pod_rules_apply(state, pods)
         among = usage.names if rules else [usage.names[row] for row in np.flatnonzero(self.eligible)]
         among = among if held is None else sorted(held)
         placed, end = soonest_tree_placement(forecast, usage, entity.name, root, among, rules=rules)
@@ -149,7 +151,7 @@ class HoldCandidate:
         )
         return HoldChoice(tuple(room), end)
 
-    def is_hold_as_good(self, held: Sequence[HeldRoom], choice: HoldChoice) -> bool:
+    def is_current_hold_as_good(self, held: Sequence[HeldRoom], choice: HoldChoice) -> bool:
         """Whether the `held` capacity serves as well as `choice`. If so, the hold does not move."""
         forecast, name, rows = (
             self._forecast,
@@ -172,7 +174,6 @@ def _count_held_pods(room: Iterable[HeldRoom]) -> Counter[tuple[str, bool]]:
 
 
 def pods_blocking_hold(forecast: Forecast, gang: str, room: Iterable[HeldRoom]) -> list[EndingPod]:
-    """The Pods that must end before `room` is free."""
     by_node = forecast.blockers_by_node(gang, hold_reservations(forecast.state, room))
     return [each for endings in by_node.values() for each in endings]
 
@@ -194,7 +195,7 @@ def hold_reservations(state: State, room: Iterable[HeldRoom]) -> Iterator[NodeRe
             )
 
 
-def _claims_counted_gpus(state: State, pod: Pod) -> bool:
+def _pod_claims_dra_gpus(state: State, pod: Pod) -> bool:
     return GPU_DEVICES in state.shape_of(pod).from_devices and bool(state.nodes.gpu_devices)
 
 
@@ -204,18 +205,18 @@ def _members_with_plain_gpus(state: State, pods: Sequence[Pod]) -> list[Member]:
         (
             pod,
             with_plain_gpu_request(state, shape if pod.spec.volumes else shape.without_claims)
-            if shape.claimant and _claims_counted_gpus(state, pod)
+            if shape.claimant and _pod_claims_dra_gpus(state, pod)
             else shape,
         )
         for pod, shape in pods_with_shapes(state, pods)
     ]
 
 
-def _minimal_tree(state: State, entity: Entity, members: Sequence[Member]) -> GroupToTry:
+def _group_tree_at_minimum(state: State, entity: Entity, members: Sequence[Member]) -> GroupToTry:
     """The tree of `entity`, limited to the minimum with which it starts. A single Pod is a gang of one."""
     if not entity.is_pod:
         return (
-            build_group_to_try(state, state.tree_of(entity), members, prepare_group)
+            build_group_to_try(state, state.tree_of(entity), members, prepare_group_for_attempt)
             .limited_to_minimum()
             ._replace(prefers=None)
         )
@@ -226,7 +227,7 @@ def _minimal_tree(state: State, entity: Entity, members: Sequence[Member]) -> Gr
 def _depends_on_terminating_pods(state: State, entity: Entity, pending: Sequence[Pod]) -> bool:
     """Whether the gang is complete only with members that are being deleted."""
     root = state.tree_of(entity).group
-    bound = state.bound_below(root.kind, root.key)
+    bound = state.bound_pods_below(root.kind, root.key)
     leaving = Counter(str(pod.group) for pod in bound if pod.deletion is not None)
     if not leaving:
         return False
@@ -241,12 +242,14 @@ def _nodes_with_unsuitable_gpus(state: State, usage: NodeUsage, pods: Iterable[P
     A hold only counts devices, and their number does not show whether they suit a claim.
     """
     claiming = [pod for pod in pods if GPU_DEVICES in state.shape_of(pod).from_devices]
-    wrong = usage.columns.mask(state.nodes.gpu_devices if claiming else ())
+    wrong = usage.columns.mask_of_names(state.nodes.gpu_devices if claiming else ())
     objects = copy(state.devices)
     objects.usage = DeviceUsage()
     cycle = DeviceCycle(objects)
     try:
-        demands = dict.fromkeys(cycle.pre_filter(evaluable_claimant(state, pod)) for pod in claiming)
+        demands = dict.fromkeys(
+            cycle.pre_filter(claims_that_can_be_evaluated(state, pod)) for pod in claiming
+        )
     except PodRefused:
         return wrong
     for demand in demands:
@@ -259,7 +262,7 @@ def _nodes_with_unsuitable_gpus(state: State, usage: NodeUsage, pods: Iterable[P
 # What is true of the hold of any gang in a class of demands, so that a review need not look at each gang.
 
 
-def has_hold_bounds(state: State) -> bool:
+def are_hold_bounds_valid(state: State) -> bool:
     """Whether demands give valid bounds. They leave out devices, and the filters of other packages."""
     return not (state.devices.classes or state.gpu_claims.pods or state.config.added_plugins)
 
@@ -279,7 +282,7 @@ class HoldBounds:
         return np.asarray(np.any(masks, axis=0), dtype=np.bool_)
 
     @cached_property
-    def earliest_end(self) -> int:
+    def earliest_free_time(self) -> int:
         """A lower bound on when such a gang's capacity is free. Each shape is counted on its own."""
         least, usage, end = self._least, self._usage, HAS_ROOM
         if not usage.profile.checks_resources:

@@ -43,27 +43,33 @@ from ganger.domain.scheduling.gpu.contenders import (
     HoldContenders,
     earliest_hold_time,
     hold_order_key,
-    may_hold,
+    may_hold_nodes_now,
 )
 from ganger.domain.scheduling.gpu.draining import blocking_pods_by_node
-from ganger.domain.scheduling.gpu.expected_ends import HAS_ROOM, NEVER, EndingPod, Forecast, cache_by_node
+from ganger.domain.scheduling.gpu.expected_ends import (
+    HAS_ROOM,
+    NEVER,
+    EndingPod,
+    Forecast,
+    cache_and_changed_nodes,
+)
 from ganger.domain.scheduling.gpu.hold_choice import (
     HoldBounds,
     HoldCandidate,
     HoldChoice,
-    has_hold_bounds,
+    are_hold_bounds_valid,
     hold_reservations,
     pods_blocking_hold,
 )
 from ganger.domain.scheduling.gpu.kept_capacity import kept_capacity_expiry_times, kept_capacity_reservations
 from ganger.domain.scheduling.gpu.reservation import NodeReservation, Reservation, ReservationPurpose
 from ganger.domain.scheduling.policy import Attempt
-from ganger.domain.scheduling.victims import unit_priority
-from ganger.domain.state.deadlines import latest_end
+from ganger.domain.scheduling.victims import priority_as_victim
+from ganger.domain.state.deadlines import latest_deadline
 from ganger.domain.state.demand_classes import DemandClass
 from ganger.domain.state.gpu.job_records import is_in_return_window
-from ganger.domain.state.gpu.part import HeldNodes
 from ganger.domain.state.gpu.pauses import exponential_backoff
+from ganger.domain.state.gpu.policy_state import HeldNodes
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.state import State
@@ -116,20 +122,20 @@ def is_exempt_from_hold(state: State, entity: Entity, hold: Reservation, now: in
     # It never takes the hold of another gang.
     returns = is_in_return_window(state.gpu.jobs.get(entity.name), now)
     is_ahead = hold_order_key(state, entity) < hold_order_key(state, state.queue.entities[hold.entity])
-    if is_ahead and (entity.is_short or (may_hold(state, entity, now) and not returns)):
+    if is_ahead and (entity.is_short or (may_hold_nodes_now(state, entity, now) and not returns)):
         return True  # the entity has only let the holder go first
-    pods = [pod for pod in state.pending_of(entity) if pod.deletion is None]
-    return may_backfill(state, pods, hold, now) or _are_owned_by_blockers(state, pods, hold)
+    pods = [pod for pod in state.pending_pods_of(entity) if pod.deletion is None]
+    return may_backfill(state, pods, hold, now) or _are_owned_by_blocking_pods(state, pods, hold)
 
 
 def may_backfill(state: State, pods: Iterable[Pod], reservation: Reservation, now: int) -> bool:
     """Whether `pods`, if they start at `now`, must have ended by the expected end of this hold."""
-    if reservation.expected_end_us is None or (end := latest_end(state, pods, now)) is None:
+    if reservation.expected_end_us is None or (end := latest_deadline(state, pods, now)) is None:
         return False
     return end <= reservation.expected_end_us
 
 
-def _are_owned_by_blockers(state: State, pods: Sequence[Pod], hold: Reservation) -> bool:
+def _are_owned_by_blocking_pods(state: State, pods: Sequence[Pod], hold: Reservation) -> bool:
     """Whether all `pods` are owned by Pods that block `hold`. A driver cannot end without its executors."""
     if not pods or any(pod.owner is None for pod in pods):
         return False
@@ -148,7 +154,7 @@ def next_hold_decision(state: State, now: int, attempt: Attempt) -> Decision | N
     """The decision that brings one hold up to date; None if all holds are. It may start the gang instead."""
     if not (state.queue.refused.lines or state.gpu.holds):
         return None
-    review = _review_at(state, now)
+    review = _hold_review_valid_at(state, now)
     for name, choice in review.hold_changes():
         # 1. Try the gang first. If it starts, preempts or has an error, that attempt is the decision.
         decision = attempt(state.queue.entities[name])
@@ -168,9 +174,9 @@ def next_hold_decision(state: State, now: int, attempt: Attempt) -> Decision | N
     return None
 
 
-def next_review_time(state: State, now: int) -> int | None:
+def next_hold_review_time(state: State, now: int) -> int | None:
     """The first time after `now` at which a hold may begin or expire without an event."""
-    return _review_at(state, now).next_change_time
+    return _hold_review_valid_at(state, now).next_change_time
 
 
 def explain_no_hold(state: State, entity: Entity, now: int, like: Entity | None = None) -> NoHold | None:
@@ -180,7 +186,7 @@ def explain_no_hold(state: State, entity: Entity, now: int, like: Entity | None 
     """
     if (begin := earliest_hold_time(state, entity)) is None:
         return NoHold(NoHoldReason.OFF)
-    review = _review_at(state, now)
+    review = _hold_review_valid_at(state, now)
     if entity.name in state.gpu.holds or not review.needs_hold(entity):
         return None
     if not fits_when_others_end(state, like or entity):
@@ -188,7 +194,7 @@ def explain_no_hold(state: State, entity: Entity, now: int, like: Entity | None 
     if now < begin:
         is_paused = entity.name in state.gpu.setbacks.holds
         return NoHold(NoHoldReason.PASSED if is_paused else NoHoldReason.TOO_YOUNG, begin)
-    outcome = review.outcome_for(entity, like or entity)
+    outcome = review.hold_or_reason_for(entity, like or entity)
     if isinstance(outcome, HoldChoice):  # the pause of an equal gang before it is its pause, too
         demand = state.queue.refused.demand_of(entity.name)
         pause = demand and state.gpu.setbacks.holds.get(state.queue.refused.lines[demand][0][1])
@@ -196,7 +202,9 @@ def explain_no_hold(state: State, entity: Entity, now: int, like: Entity | None 
     if outcome.expected_end_us is None:
         return outcome
     return outcome._replace(
-        until_us=review.earliest_time_with_credit(entity, outcome.expected_end_us, on_nodes_of=like or entity)
+        until_us=review.earliest_time_wait_earns_hold(
+            entity, outcome.expected_end_us, on_nodes_of=like or entity
+        )
     )
 
 
@@ -205,15 +213,15 @@ def fits_when_others_end(state: State, entity: Entity) -> bool:
     known = state.cached(fits_when_others_end, state.position, dict[str, bool])
     if entity.name not in known:
         known[entity.name] = bool(
-            HoldCandidate(Forecast(state, state.at, entity.name), entity).soonest_choice().room
+            HoldCandidate(Forecast(state, state.at, entity.name), entity).capacity_free_soonest().room
         )
     return known[entity.name]
 
 
-def _review_at(state: State, now: int) -> "_HoldReview":
+def _hold_review_valid_at(state: State, now: int) -> "_HoldReview":
     """The review that is valid at `now`: as of the last event, or of the last timer that has passed since."""
     stamp = state.position, state.queue.newest_version
-    reviews = state.cached(_review_at, stamp, lambda: [_HoldReview(state, state.at)])
+    reviews = state.cached(_hold_review_valid_at, stamp, lambda: [_HoldReview(state, state.at)])
     while reviews[-1].now < now and (timer := reviews[-1].next_change_time) is not None and timer <= now:
         reviews.append(_HoldReview(state, timer))
     return next((each for each in reversed(reviews) if each.now <= now), reviews[0])
@@ -230,7 +238,7 @@ class _HoldReview:
         assert state.policy is not None
         self._state, self._policy, self.now = state, state.policy, now
         self._contenders = HoldContenders(
-            state, now, {name for each in self._kept_reservations for name in each.entities}
+            state, now, {name for each in self._kept_capacity_reservations for name in each.entities}
         )
         self._deadlines: dict[str | None, list[int]] = {}
         self._outcomes: dict[str, HoldChoice | NoHold] = {}
@@ -240,7 +248,7 @@ class _HoldReview:
         self._first_chance: int | None = None
         """The first later time at which one of the holds that take too long could be in time."""
         self._with_room: list[tuple[str, HoldChoice]] = []
-        self._overdue = self._contenders.overdue(self._can_skip_class)
+        self._overdue = self._contenders.gangs_eligible_to_hold(self._can_skip_demand_class)
         self._next = next(self._overdue, None)
 
     def _review_next_gang(self) -> bool:
@@ -249,11 +257,11 @@ class _HoldReview:
             return False
         is_last = False
         if self.needs_hold(entity):
-            candidate = self._cached_candidate(entity)
+            candidate = self._cached_hold_candidate(entity)
             outcome = self._outcomes[entity.name] = self._decide_hold(entity, candidate)
             if isinstance(outcome, NoHold):
                 if outcome.expected_end_us is not None:
-                    chance = self.earliest_time_with_credit(entity, outcome.expected_end_us)
+                    chance = self.earliest_time_wait_earns_hold(entity, outcome.expected_end_us)
                     self._first_chance = self._earliest_future_time((self._first_chance, chance))
             elif outcome.end_us == HAS_ROOM:
                 self._with_room.append((entity.name, outcome))
@@ -270,30 +278,32 @@ class _HoldReview:
     def _holders_contested_nodes(self) -> Mask:
         return reduce(or_, (nodes for _, nodes in self._holders))
 
-    def _can_skip_class(self, entity: Entity, of_class: DemandClass) -> bool:
+    def _can_skip_demand_class(self, entity: Entity, of_class: DemandClass) -> bool:
         """Whether `entity` would neither hold nodes nor move the timer, and no younger gang of its class."""
-        if not self._outcomes or len(of_class.lines) == 1 or not has_hold_bounds(self._state):
+        if not self._outcomes or len(of_class.lines) == 1 or not are_hold_bounds_valid(self._state):
             return False
         if (bounds := self._bounds.get(of_class)) is None:
-            bounds = HoldBounds(self._state, self.now, of_class.rounded, self._kept_shares_blocking(entity))
+            bounds = HoldBounds(
+                self._state, self.now, of_class.rounded, self._kept_capacity_closed_to(entity)
+            )
             self._bounds[of_class] = bounds
         if self._holders and not (bounds.eligible_nodes & ~self._holders_contested_nodes()).any():
             return True
-        if (end := bounds.earliest_end) == NEVER:
+        if (end := bounds.earliest_free_time) == NEVER:
             return True
-        if of_class.rounded.is_admitted or self._has_enough_credit(end, entity.timestamp):
+        if of_class.rounded.is_admitted or self._has_waited_long_enough(end, entity.timestamp):
             return False
-        chance = self.earliest_time_with_credit(entity, end)
+        chance = self.earliest_time_wait_earns_hold(entity, end)
         return chance is None or (self._first_chance is not None and self._first_chance <= chance)
 
     @cached_property
-    def _kept_reservations(self) -> list[Reservation]:
+    def _kept_capacity_reservations(self) -> list[Reservation]:
         return kept_capacity_reservations(self._state, self._policy, self.now)
 
-    def _kept_shares_blocking(self, entity: Entity) -> list[NodeReservation]:
+    def _kept_capacity_closed_to(self, entity: Entity) -> list[NodeReservation]:
         return [
             share
-            for each in self._kept_reservations
+            for each in self._kept_capacity_reservations
             for share in each.shares
             if each.priority >= entity.priority or share.node not in each.yielding
         ]
@@ -303,14 +313,14 @@ class _HoldReview:
         state = self._state
         if entity.verdict is not LastOutcome.REJECTED or entity.gate is not None:
             return False
-        if any(entity.name in each.entities for each in self._kept_reservations):
+        if any(entity.name in each.entities for each in self._kept_capacity_reservations):
             return False
         return entity.is_pod or not state.has_minimum(state.tree_of(entity).group)
 
-    def outcome_for(self, entity: Entity, like: Entity) -> HoldChoice | NoHold:
+    def hold_or_reason_for(self, entity: Entity, like: Entity) -> HoldChoice | NoHold:
         """The nodes that `entity` should hold, or why none. This also works for a gang that was skipped."""
         self._review_remaining_gangs()
-        return self._outcomes.get(entity.name) or self._decide_hold(entity, self._cached_candidate(like))
+        return self._outcomes.get(entity.name) or self._decide_hold(entity, self._cached_hold_candidate(like))
 
     def hold_changes(self) -> Iterator[tuple[str, HoldChoice | NoHold]]:
         """Gangs that can start, then holds that end, then holds that begin or move. So no holds overlap."""
@@ -327,13 +337,20 @@ class _HoldReview:
             if each.end_us != HAS_ROOM and (name not in holds or holds[name].room != each.room):
                 yield name, each
 
-    def _cached_candidate(self, entity: Entity) -> HoldCandidate:
-        """The Candidate of `entity`, reused while only other waiting gangs change (half of all events)."""
+    def _cached_hold_candidate(self, entity: Entity) -> HoldCandidate:
+        """Return the HoldCandidate of `entity`, reused while only other waiting gangs change (often)."""
         state = self._state
-        cache, changed = cache_by_node(state, HoldCandidate)
+        cache, changed = cache_and_changed_nodes(state, HoldCandidate)
         nominated = [(key, state.pods[key].revision) for key in state.nominated]
         last_changes = tuple(state.queue.last_changes)
-        stamp = self.now, self._kept_reservations, nominated, last_changes, len(state.listed), state.observed
+        stamp = (
+            self.now,
+            self._kept_capacity_reservations,
+            nominated,
+            last_changes,
+            len(state.listed),
+            state.observed,
+        )
         setbacks = state.gpu.setbacks.copy()
         if changed or cache.get("stamp") != (stamp, setbacks):
             cache.update(stamp=(stamp, setbacks), earlier=cache.get("candidates", {}), candidates={})
@@ -341,8 +358,8 @@ class _HoldReview:
         candidates: dict[tuple[str, int], HoldCandidate] = cache["candidates"]
         if (key := (entity.name, entity.changed)) not in candidates:
             forecast, earlier = Forecast(state, self.now, entity.name), cache["earlier"].get(key)
-            kept = self._kept_shares_blocking(entity)
-            candidates[key] = (earlier and earlier.with_forecast(forecast, kept)) or HoldCandidate(
+            kept = self._kept_capacity_closed_to(entity)
+            candidates[key] = (earlier and earlier.copy_with_new_forecast(forecast, kept)) or HoldCandidate(
                 forecast, entity, kept
             )
         return candidates[key]
@@ -358,41 +375,46 @@ class _HoldReview:
                 return NoHold(NoHoldReason.OTHER_HOLDS, holder=holder.name)
         # Rule 1 of the module: retain the held nodes, or trade them for free nodes.
         if (held := state.gpu.holds.get(entity.name)) is not None:
-            choice = candidate.soonest_choice(held.room)
-            if choice.end_us != HAS_ROOM and (until := self._pause_end_if_futile(entity, held)) is not None:
+            choice = candidate.capacity_free_soonest(held.room)
+            if (
+                choice.end_us != HAS_ROOM
+                and (until := self._pause_end_if_hold_is_futile(entity, held)) is not None
+            ):
                 return NoHold(NoHoldReason.PASSED, until)
-            if choice.room and self._has_enough_credit(choice.end_us, self._credit_start_time(entity)):
-                stays = choice.room == held.room or candidate.is_hold_as_good(held.room, choice)
+            if choice.room and self._has_waited_long_enough(
+                choice.end_us, self._wait_start_for_retained_hold(entity)
+            ):
+                stays = choice.room == held.room or candidate.is_current_hold_as_good(held.room, choice)
                 return choice._replace(room=held.room) if stays else choice
         # Rule 2: choose among all nodes. If that hold would take too long, rule 3 applies.
-        choice = candidate.soonest_choice()
+        choice = candidate.capacity_free_soonest()
         if not choice.room:
             return NoHold(NoHoldReason.NEVER_FITS)
-        if self.now < self._hold_factor_waiver_end(entity) or self._has_enough_credit(
+        if self.now < self._hold_factor_waiver_end(entity) or self._has_waited_long_enough(
             choice.end_us, entity.timestamp
         ):
             return choice
         return NoHold(NoHoldReason.TOO_LONG, expected_end_us=choice.end_us)
 
-    def _pause_end_if_futile(self, entity: Entity, held: HeldNodes) -> int | None:
+    def _pause_end_if_hold_is_futile(self, entity: Entity, held: HeldNodes) -> int | None:
         """Return until when the hold must pause; None if it is not futile."""
         state = self._state
         if len(held.passed_by) < held.FUTILE_AFTER:
             return None
         way = pods_blocking_hold(Forecast(state, self.now, entity.name), entity.name, held.room)
-        if not way or any(unit_priority(state, each.pod) <= entity.priority for each in way):
+        if not way or any(priority_as_victim(state, each.pod) <= entity.priority for each in way):
             return None
         pause = state.gpu.setbacks.holds.get(entity.name)
         return self.now + exponential_backoff(
             max(self.now - held.since_us, SECOND), 0 if pause is None else pause.times
         )
 
-    def _has_enough_credit(self, end: int, since: int) -> bool:
-        """Whether the credit from `since` until now is at least `holdFactor` times the wait until `end`."""
+    def _has_waited_long_enough(self, end: int, since: int) -> bool:
+        """Whether the wait since `since` is at least `holdFactor` times the time left until `end`."""
         return self._policy.hold_factor_millionths * (end - self.now) <= MILLION * max(self.now - since, 0)
 
-    def _credit_start_time(self, entity: Entity) -> int:
-        """Return when the credit for rule 1 begins. Evictions by Kueue do not reset `timestamp`."""
+    def _wait_start_for_retained_hold(self, entity: Entity) -> int:
+        """Return from when the wait counts for retaining a hold. Evictions by Kueue do not reset it."""
         return entity.timestamp + (0 if entity.admitted_us is not None else self._policy.hold_after_us or 0)
 
     def _hold_factor_waiver_end(self, entity: Entity) -> int:
@@ -407,28 +429,29 @@ class _HoldReview:
     def next_change_time(self) -> int | None:
         """The first later time at which a review may have another result without an event."""
         self._review_remaining_gangs()
-        times = [self._contenders.next_begin(), self._first_chance]
-        if self._outcomes or self._kept_reservations:
+        times = [self._contenders.next_hold_eligibility_time(), self._first_chance]
+        if self._outcomes or self._kept_capacity_reservations:
             times += kept_capacity_expiry_times(self._state, self._policy)
             times += self._state.gpu.setbacks.expiry_times()
-        for name, found in self._outcomes.items():
-            if isinstance(found, HoldChoice):
+        for name, outcome in self._outcomes.items():
+            if isinstance(outcome, HoldChoice):
                 entity = self._state.queue.entities[name]
-                way = pods_blocking_hold(Forecast(self._state, self.now, name), name, found.room)
+                way = pods_blocking_hold(Forecast(self._state, self.now, name), name, outcome.room)
                 times.append(self._hold_factor_waiver_end(entity))
-                for since in (self._credit_start_time(entity), entity.timestamp):
+                for since in (self._wait_start_for_retained_hold(entity), entity.timestamp):
                     times += (
-                        _credit_runs_out_at(each, since, self._policy.hold_factor_millionths) for each in way
+                        _time_hold_gives_up_on_pod(each, since, self._policy.hold_factor_millionths)
+                        for each in way
                     )
         return self._earliest_future_time(times)
 
     def _earliest_future_time(self, times: Iterable[int | None]) -> int | None:
         return min((at for at in times if at is not None and self.now < at <= LATEST), default=None)
 
-    def earliest_time_with_credit(
+    def earliest_time_wait_earns_hold(
         self, entity: Entity, end: int, on_nodes_of: Entity | None = None
     ) -> int | None:
-        """The earliest time at which a hold that is now expected to take until `end` could be in time.
+        """Return when the gang has first waited long enough for a hold that would now last until `end`.
 
         The expected wait grows as the blocking Pods age. Unless `holdFactor` is below 1, the credit can catch
         up only when a deadline stops that growth. A timer may come early, so it
@@ -454,14 +477,19 @@ class _HoldReview:
             state, forecast = self._state, Forecast(self._state, self.now)
             nodes: Iterable[str] = state.node_records
             if entity is not None:
-                nodes = compress(state.nodes.current_columns().names, self._cached_candidate(entity).eligible)
+                nodes = compress(
+                    state.nodes.current_columns().names, self._cached_hold_candidate(entity).eligible
+                )
             endings = (each for node in nodes for each in forecast.node_forecast(node).endings)
             self._deadlines[name] = sorted(each.deadline_us for each in endings if each.deadline_us < NEVER)
         return self._deadlines[name]
 
 
-def _credit_runs_out_at(ending: EndingPod, since: int, millionths: int) -> int:
-    """Return when a gang with credit from `since` stops waiting for `ending`. `millionths`: `holdFactor`."""
+def _time_hold_gives_up_on_pod(ending: EndingPod, since: int, millionths: int) -> int:
+    """Return when the Pod `ending` is expected to run too long for a gang that waits since `since`.
+
+    `millionths` is `holdFactor` in millionths.
+    """
     outlived = ending.deadline_us + 1
     if millionths <= MILLION:
         return outlived

@@ -24,8 +24,12 @@ from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.scheduling.gpu.avoided_nodes import closed_nodes, exclude_node_devices, exclude_nodes
-from ganger.domain.scheduling.gpu.draining import WantedPods, soonest_reservations
+from ganger.domain.scheduling.gpu.avoided_nodes import (
+    exclude_node_devices,
+    exclude_nodes,
+    nodes_closed_by_device_errors,
+)
+from ganger.domain.scheduling.gpu.draining import WantedPods, reservations_free_soonest
 from ganger.domain.scheduling.gpu.rack import affinity_topology_key
 from ganger.domain.scheduling.gpu.reservation import (
     NodeReservation,
@@ -34,10 +38,15 @@ from ganger.domain.scheduling.gpu.reservation import (
     apply_reservations,
 )
 from ganger.domain.scheduling.nominated_nodes import blocking_nominated_pods
-from ganger.domain.state.gpu.job_records import backoff_of, is_being_bound, job_record_of, return_window_end
-from ganger.domain.state.gpu.part import JobRecord, namespace_of
-from ganger.domain.state.gpu.services import replicas_of
-from ganger.domain.state.gpu.vacancies import follower_vacancies, vacancy_of
+from ganger.domain.state.gpu.job_records import (
+    is_being_bound,
+    job_controller_backoff_us,
+    job_record_of,
+    return_window_end,
+)
+from ganger.domain.state.gpu.policy_state import JobRecord, namespace_of_job
+from ganger.domain.state.gpu.services import bound_and_pending_replicas
+from ganger.domain.state.gpu.vacancies import build_vacancy, follower_vacancies
 from ganger.domain.state.objects import POD_GROUP, Group, Pod, Vacancy
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -45,7 +54,7 @@ from ganger.domain.state.wanted_pods import (
     controller_of,
     still_wanted_vacancies,
     wanted_pod_count,
-    will_replace,
+    will_replace_lost_pod,
 )
 
 
@@ -77,7 +86,7 @@ def kept_capacity_reservations(state: State, policy: GpuPolicy, now: int) -> lis
         return []
     # 1. Each vacancy that has not expired keeps its node, if that node can still take the Pod.
     plans = [
-        _plan_on_previous_nodes(state, job, policy.hold_for_lost_member_us, now)
+        _plan_keeping_previous_nodes(state, job, policy.hold_for_lost_member_us, now)
         for job in _jobs_expecting_pods(state)
     ]
     reservations: list[Reservation] = []
@@ -113,13 +122,22 @@ def kept_capacity_reservations(state: State, policy: GpuPolicy, now: int) -> lis
 def _pod_replacement_time(job: _ExpectingJob) -> int | None:
     """Return when the controller of a returning gang replaces its Pods; None if it does not return."""
     last, end = max(each.since_us or 0 for each in job.vacancies), return_window_end(job.record)
-    return None if job.record is None or end is None or end <= last else last + backoff_of(job.record)
+    return (
+        None
+        if job.record is None or end is None or end <= last
+        else last + job_controller_backoff_us(job.record)
+    )
 
 
-def _plan_on_previous_nodes(state: State, job: _ExpectingJob, keep_us: int, now: int) -> _KeptCapacityPlan:
+def _plan_keeping_previous_nodes(
+    state: State, job: _ExpectingJob, keep_us: int, now: int
+) -> _KeptCapacityPlan:
     entity = state.queue.entities.get(job.subject)
     has_pods = is_being_bound(state, job.subject) if entity is None else entity.gate is None
-    closed, refusing = closed_nodes(state, namespace_of(job.subject), now), _refusing_nodes(state, job)
+    closed, refusing = (
+        nodes_closed_by_device_errors(state, namespace_of_job(job.subject), now),
+        _nodes_that_refused_job(state, job),
+    )
     replaced, held = _pod_replacement_time(job), set(job.record.held_by_others if job.record else ())
     is_pending = has_pods or _has_terminating_member(state, job.subject)  # which delays the backoff
     last_chance = return_window_end(job.record) if is_pending and replaced is not None else None
@@ -159,14 +177,14 @@ def _has_terminating_member(state: State, gang: str) -> bool:
     return lost is not None and any(each.since_us is None for each in lost.expected)
 
 
-def _refusing_nodes(state: State, job: _ExpectingJob) -> list[str]:
+def _nodes_that_refused_job(state: State, job: _ExpectingJob) -> list[str]:
     return [
         each.node for each in state.gpu.setbacks.refusals.get(job.subject, ()) if each.node in state.nodes
     ]
 
 
 def nodes_to_return_to(state: State, entity: Entity) -> set[str]:
-    """The nodes of the lost Pods of a gang or a service. It tries them first, since they have worked."""
+    """Return the nodes on which a gang or a service lost Pods. It tries them first: they have worked."""
     if entity.is_pod and state.gpu.lost_replicas:
         replicas = state.gpu.lost_replicas.get(state.pods[entity.key].service or "", ())
         keep_us = (state.policy and state.policy.hold_for_lost_member_us) or 0
@@ -188,7 +206,7 @@ def follower_reservations(state: State, usage: NodeUsage, nominated: Pod) -> lis
     if not followers:
         return []
     wanted = WantedPods(state.entity_name(nominated), followers[0].shape, len(followers), 0)
-    return soonest_reservations(state, usage, wanted)
+    return reservations_free_soonest(state, usage, wanted)
 
 
 def kept_capacity_expiry_times(state: State, policy: GpuPolicy) -> Iterator[int]:
@@ -214,7 +232,9 @@ def _services_expecting_pods(state: State, of_gangs: set[str]) -> Iterator[_Expe
     """The services with lost replicas. For a replica that is also in a gang, capacity is kept once."""
     for service, lost in sorted(state.gpu.lost_replicas.items()):
         if vacancies := [each for each in lost if each.pod not in of_gangs]:
-            names = {state.entity_name(state.pods[key]) for key in replicas_of(state, service)[1]}
+            names = {
+                state.entity_name(state.pods[key]) for key in bound_and_pending_replicas(state, service)[1]
+            }
             priority = max(each.priority for each in vacancies)
             yield _ExpectingJob(service, priority, vacancies, successors=tuple(sorted(names)))
 
@@ -224,13 +244,13 @@ def _gangs_expecting_pods(state: State) -> Iterator[_ExpectingJob]:
     by_name: dict[str, list[Vacancy]] = {}
     for name, lacks in state.gpu.vacancies.items():
         if lacks.before_binding and is_being_bound(state, name):
-            yield from _vacancies_during_binding(state, name, lacks.before_binding)
+            yield from _gang_with_nodes_being_left(state, name, lacks.before_binding)
         elif lacks.expected:
             by_name[name] = [each for each in lacks.expected if each.since_us is not None]
     for node, absence in sorted(state.absent.items()):
         for pod in map(state.pods.__getitem__, sorted(state.pods_by_node.pods_on(node))):
             if pod.group is not None and pod.key not in state.gpu.setbacks.stuck:
-                vacancy = vacancy_of(state, pod, state.shape_of(pod), node, absence.at)
+                vacancy = build_vacancy(state, pod, state.shape_of(pod), node, absence.at)
                 by_name.setdefault(state.entity_name(pod), []).append(vacancy)
     roots = ((name, state.group_of(name)) for name in sorted(by_name) if by_name[name])
     for name, root in sorted(roots, key=lambda each: 0 if each[1] is None else each[1].arrival):
@@ -244,7 +264,7 @@ def _gangs_expecting_pods(state: State) -> Iterator[_ExpectingJob]:
         if bound or record is None:  # then the capacity of a victim is only meant for its preemptor
             vacancies = [each for each in vacancies if not each.is_preempted]
         if not bound:
-            vacancies = [each for each in vacancies if each.node and will_replace(objects, each)]
+            vacancies = [each for each in vacancies if each.node and will_replace_lost_pod(objects, each)]
         elif all(wanted_pod_count(objects, controller) == 0 for controller in bound):
             continue
         if wanted := still_wanted_vacancies(objects, vacancies, bound, if_unknown=True):
@@ -252,10 +272,12 @@ def _gangs_expecting_pods(state: State) -> Iterator[_ExpectingJob]:
             yield _ExpectingJob(name, priority, wanted, root if bound else None, record=record)
 
 
-def _vacancies_during_binding(state: State, name: str, before: Sequence[Vacancy]) -> Iterator[_ExpectingJob]:
+def _gang_with_nodes_being_left(
+    state: State, name: str, before: Sequence[Vacancy]
+) -> Iterator[_ExpectingJob]:
     """Yield a gang whose bindings may still fail, with the old places that it is about to leave."""
     if (root := state.group_of(name)) is not None and (record := state.gpu.jobs.get(name)) is not None:
-        taken, left = Counter(pod.node for pod in state.bound_below(root.kind, root.key)), []
+        taken, left = Counter(pod.node for pod in state.bound_pods_below(root.kind, root.key)), []
         for each in before:
             taken[each.node] -= 1
             if (
@@ -272,13 +294,15 @@ def _job_record_of(state: State, name: str) -> JobRecord | None:
     """Return the JobRecord of a gang; None if it has none, or its pending Pods are those of a rollout."""
     entity = state.queue.entities.get(name)
     return (
-        state.gpu.jobs.get(name) if entity is None else job_record_of(state, next(state.pending_of(entity)))
+        state.gpu.jobs.get(name)
+        if entity is None
+        else job_record_of(state, next(state.pending_pods_of(entity)))
     )
 
 
 def _running_members(state: State, root: Group) -> list[Pod]:
     """The running members of `root`. Without any, the job has ended, is being deleted, or is restarting."""
-    bound = state.bound_below(root.kind, root.key)
+    bound = state.bound_pods_below(root.kind, root.key)
     return [pod for pod in bound if pod.deletion is None and pod.node in state.node_records]
 
 
@@ -294,19 +318,21 @@ def _reserve_other_nodes(
     apply_reservations(
         usage, [*taken, *(NodeReservation(str(pod.nominated), state.shape_of(pod), 1) for pod in nominated)]
     )
-    exclude_node_devices(usage, closed_nodes(state, namespace_of(job.subject), now))
+    exclude_node_devices(usage, nodes_closed_by_device_errors(state, namespace_of_job(job.subject), now))
     held = job.record.held_by_others if job.root is None and job.record is not None else ()
-    exclude_nodes(usage, (*_refusing_nodes(state, job), *(node for node in held if node in state.nodes)))
-    domains = None if job.root is None else _required_domain_rows(state, usage, job.root, running[0])
+    exclude_nodes(
+        usage, (*_nodes_that_refused_job(state, job), *(node for node in held if node in state.nodes))
+    )
+    domains = None if job.root is None else _rows_in_members_domain(state, usage, job.root, running[0])
     shares: list[NodeReservation] = []
     for shape, count in wanted.items():
-        found = soonest_reservations(state, usage, WantedPods(job.subject, shape, count, 0), domains)
+        found = reservations_free_soonest(state, usage, WantedPods(job.subject, shape, count, 0), domains)
         apply_reservations(usage, found)
         shares += found
     return shares
 
 
-def _required_domain_rows(state: State, usage: NodeUsage, root: Group, member: Pod) -> list[Rows] | None:
+def _rows_in_members_domain(state: State, usage: NodeUsage, root: Group, member: Pod) -> list[Rows] | None:
     rack = member.rack
     key = root.topology_key or (rack.key if rack is not None and rack.is_required else None)
     key = key or (affinity_topology_key(state, root) if root.kind == POD_GROUP else None)

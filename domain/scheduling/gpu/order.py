@@ -20,7 +20,7 @@ from ganger.domain.scheduling.gpu.contested_nodes import gpus_on_contested_nodes
 from ganger.domain.scheduling.gpu.reservation import ReservationPurpose
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.queue import Entity
-from ganger.domain.state.refused import NAMESPACE, TIMESTAMP, SortKey
+from ganger.domain.state.refused_entities import NAMESPACE, TIMESTAMP, SortKey
 from ganger.domain.state.state import State
 
 _EXPECTED, _SHORT, _HOLDS, _UNRESERVED = range(4)
@@ -65,12 +65,12 @@ class GpuOrder:
     def __call__(self, entity: Entity) -> GpuSortKey:
         return self._sort_key(entity.sort_key(), self._rooms.get(entity.name, _UNRESERVED))
 
-    def goes_before_overdue(self, entity: Entity, overdue: Entity) -> bool:
+    def goes_before_overdue_gang(self, entity: Entity, overdue: Entity) -> bool:
         """Whether `entity` stays ahead of the gang `overdue`, which otherwise counts as a holder."""
         own = self(overdue)
         return self(entity)[:2] < (own.minus_priority, min(own.room, _HOLDS))
 
-    def merge_buckets(self, buckets: Iterable[LazyBucket]) -> Iterator[Entity]:
+    def merge_buckets_in_order(self, buckets: Iterable[LazyBucket]) -> Iterator[Entity]:
         """Yield the entities of `buckets`, in the order that they have without reservations.
 
         A bucket is read only when its head may be next, so most namespaces cost one comparison.

@@ -5,18 +5,18 @@ from collections.abc import Sequence
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gang import Member
-from ganger.domain.scheduling.gpu.avoided_nodes import exclude_nodes, last_resort_nodes, refusals_of
+from ganger.domain.scheduling.gpu.avoided_nodes import exclude_nodes, last_resort_nodes, node_refusals_of_job
 from ganger.domain.scheduling.gpu.cheapest_victims import preemption_nodes_for_pod, victims_for_group
-from ganger.domain.scheduling.gpu.group_preparation import prepare_group
-from ganger.domain.scheduling.gpu.holds import next_hold_decision, next_review_time
+from ganger.domain.scheduling.gpu.group_preparation import prepare_group_for_attempt
+from ganger.domain.scheduling.gpu.holds import next_hold_decision, next_hold_review_time
 from ganger.domain.scheduling.gpu.kept_capacity import nodes_to_return_to
 from ganger.domain.scheduling.gpu.order import GpuOrder
 from ganger.domain.scheduling.gpu.preemption_pauses import apply_preemption_pause
-from ganger.domain.scheduling.gpu.release import is_released
+from ganger.domain.scheduling.gpu.release import is_evicted_as_incomplete_gang
 from ganger.domain.scheduling.gpu.reservation import Reservation
 from ganger.domain.scheduling.gpu.reservations import (
     active_reservations,
-    next_timed_change,
+    next_timer_expiry,
     node_usage_for_attempt,
 )
 from ganger.domain.scheduling.gpu.retry import next_decision
@@ -34,7 +34,7 @@ from ganger.domain.scheduling.policy import (
     VictimChoice,
 )
 from ganger.domain.state.gpu.pauses import preemption_pause
-from ganger.domain.state.gpu.refusals import may_refuse_any_binding
+from ganger.domain.state.gpu.refusals import is_refused_on_several_nodes
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
@@ -59,19 +59,19 @@ class GpuRules(Policy):
             overdue = self.state.queue.entities[decision.attempt.entity]
             decision = next_decision(self.state, now, attempt, ahead_of=overdue) or decision
         if decision is None:
-            self._last_idle_time()[:] = [now]
+            self._cached_time_without_decision()[:] = [now]
         return decision
 
     def next_decision_time(self, now: int, attempt: Attempt) -> int | None:
         due = self.state.queue.next_due_time()
         if not self.state.queue.refused.lines or (due is not None and due <= now):
             return due
-        if now not in self._last_idle_time() and self.next_decision(now, attempt) is not None:
+        if now not in self._cached_time_without_decision() and self.next_decision(now, attempt) is not None:
             return 0
-        timers = due, next_timed_change(self.state, now), next_review_time(self.state, now)
+        timers = due, next_timer_expiry(self.state, now), next_hold_review_time(self.state, now)
         return min((at for at in timers if at is not None), default=None)
 
-    def _last_idle_time(self) -> list[int]:
+    def _cached_time_without_decision(self) -> list[int]:
         """The last time at which this State had no decision.
 
         A worker calls `next_decision_time` with the same time.
@@ -79,8 +79,8 @@ class GpuRules(Policy):
         return self.state.cached(GpuRules, self.state.position, list)
 
     def prepare_tree(self, tree: Tree, members: Sequence[Member]) -> GroupToTry:
-        return _pin_while_victims_end(
-            self.state, build_group_to_try(self.state, tree, members, prepare_group)
+        return _pin_domains_while_victims_end(
+            self.state, build_group_to_try(self.state, tree, members, prepare_group_for_attempt)
         )
 
     def reservations(self, now: int) -> Sequence[Reservation]:
@@ -92,17 +92,17 @@ class GpuRules(Policy):
             exclude_nodes(usage, self._avoided)
         return usage
 
-    def preferred_variants(self, entity: Entity) -> Sequence[Policy]:
+    def variants_on_preferred_nodes(self, entity: Entity) -> Sequence[Policy]:
         state, setbacks = self.state, self.state.gpu.setbacks
         own = nodes_to_return_to(state, entity)
         if not (own or setbacks.refusals or preemption_pause(state, entity)):
             return ()
         last = last_resort_nodes(state, entity)
         avoided = [last[best:] for best in range(len(last))]
-        is_nominated = any(pod.nominated for pod in state.pending_of(entity))  # it has chosen its nodes
+        is_nominated = any(pod.nominated for pod in state.pending_pods_of(entity))  # it has chosen its nodes
         if not is_nominated and (own := own.difference(last)):
             avoided.insert(0, [node for node in state.nodes.names() if node not in own])
-        blames_nodes = not may_refuse_any_binding(refusals_of(state, entity))
+        blames_nodes = not is_refused_on_several_nodes(node_refusals_of_job(state, entity))
         return [GpuRules(state, nodes, is_worth_victims=blames_nodes) for nodes in avoided]
 
     def apply_preemption_pause(self, entity: Entity, found: PreemptionResult, now: int) -> PreemptionResult:
@@ -119,8 +119,8 @@ class GpuRules(Policy):
     ) -> PreemptionCandidates:
         return preemption_nodes_for_pod(self, entity, units, nodes, now)
 
-    def is_released(self, victim: Pod, now: int) -> bool:
-        return is_released(self.state, victim, now)
+    def is_evicted_as_incomplete_gang(self, victim: Pod, now: int) -> bool:
+        return is_evicted_as_incomplete_gang(self.state, victim, now)
 
 
 # While its victims end, each PodGroup of a tree stays in the topology domain of its nominated nodes.
@@ -129,7 +129,7 @@ class GpuRules(Policy):
 # domain is cleared first. The group that this domain was cleared for would then have to evict again.
 
 
-def _pin_while_victims_end(state: State, root: GroupToTry) -> GroupToTry:
+def _pin_domains_while_victims_end(state: State, root: GroupToTry) -> GroupToTry:
     if all(each.group.min_count >= len(each.children) for each in root.walk_groups() if each.children):
         return root
     nominated = {pod.nominated for pod, _ in root.all_members() if pod.nominated is not None}

@@ -9,8 +9,8 @@ from ganger.domain.kube import messages as texts
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.decision_events import PreemptionAnswer
 from ganger.domain.scheduling.policy import PreemptionResult
-from ganger.domain.state.gpu.part import Pause
 from ganger.domain.state.gpu.pauses import exponential_backoff, preemption_pause
+from ganger.domain.state.gpu.policy_state import Pause
 from ganger.domain.state.gpu.stuck_pods import is_being_deleted
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
@@ -25,7 +25,7 @@ _PAUSES_WITH_NOMINATIONS: Final = 3
 def apply_preemption_pause(
     state: State, entity: Entity, answer: PreemptionResult, now: int
 ) -> PreemptionResult:
-    """`answer`, or a pause in its place if it would evict Pods for `entity` too soon again."""
+    """Return `answer`, or a pause in its place if `entity` would evict Pods again too soon."""
     pause = preemption_pause(state, entity)
     if pause is None or all(_is_ending_anyway(state, pod, pause) for pod in answer.victims):
         return answer

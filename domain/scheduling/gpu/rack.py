@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.pod_affinity import term_selects_peer
 from ganger.domain.scheduling.group_to_try import GroupToTry
-from ganger.domain.state.objects import Group, Rack
+from ganger.domain.state.objects import Group, TopologyDomainRequest
 from ganger.domain.state.state import State
 
 _KUEUE_TOPOLOGY: Final = "Topology.kueue.x-k8s.io"
@@ -43,7 +43,7 @@ def with_topology_constraints(state: State, branch: GroupToTry) -> GroupToTry:
     if group.topology_key is None and branch.is_leaf and (key := affinity_topology_key(state, group)):
         group = replace(group, topology_key=key)
     preference = group.preference or next((rack.preference for rack in racks if rack.preference), None)
-    levels = None if preference is None else topology_levels(state, preference)
+    levels = None if preference is None else topology_labels_down_to(state, preference)
     return branch._replace(
         group=group, prefers=None if levels and levels[-1] == group.topology_key else levels
     )
@@ -71,7 +71,7 @@ def affinity_topology_key(state: State, group: Group) -> str | None:
     return None
 
 
-def topology_levels(state: State, preference: Rack) -> tuple[str, ...]:
+def topology_labels_down_to(state: State, preference: TopologyDomainRequest) -> tuple[str, ...]:
     """The node labels from the widest level down to the preferred one, by the first Topology that has it."""
     for levels in _levels_of_topologies(state, preference.topology):
         for at, level in enumerate(levels):

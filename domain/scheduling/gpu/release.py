@@ -12,19 +12,23 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 
 
-def release_times(state: State, policy: GpuPolicy) -> Iterator[int]:
-    return (at for _, at in _gangs_below_minimum(state, policy))
+def times_gangs_become_releasable(state: State, policy: GpuPolicy) -> Iterator[int]:
+    return (at for _, at in _short_gangs_with_release_time(state, policy))
 
 
 def releasable_gangs(state: State, now: int) -> list[Group]:
     """The roots of the gangs that have been below their minimum for long enough, oldest first."""
     policy = state.policy
-    found = () if policy is None else (root for root, at in _gangs_below_minimum(state, policy) if at <= now)
+    found = (
+        ()
+        if policy is None
+        else (root for root, at in _short_gangs_with_release_time(state, policy) if at <= now)
+    )
     return sorted(found, key=lambda root: root.arrival)
 
 
 def releasable_units_for(state: State, name: str, priority: int, now: int) -> list[DisruptionUnit]:
-    """The gangs that may be released for the entity `name` of `priority`."""
+    """Return the gangs, long below their minimum, that may be evicted for the entity `name`."""
     roots = releasable_gangs(state, now)
     own = state.group_of(name) if roots and name in state.gpu.vacancies else None
     # At equal priority, a preemptor that is below its minimum itself may release only younger gangs.
@@ -41,15 +45,14 @@ def releasable_units_for(state: State, name: str, priority: int, now: int) -> li
     return [unit for unit in units if unit.pods and all(map(state.may_evict, unit.pods))]
 
 
-def is_released(state: State, victim: Pod, now: int) -> bool:
+def is_evicted_as_incomplete_gang(state: State, victim: Pod, now: int) -> bool:
     """Whether `victim` is evicted because its gang is below its minimum, and not for its priority alone."""
     return victim.group is not None and any(
         root.subject == state.entity_name(victim) for root in releasable_gangs(state, now)
     )
 
 
-def _gangs_below_minimum(state: State, policy: GpuPolicy) -> Iterator[tuple[Group, int]]:
-    """The gangs below their minimum, each with the time from which it may be released."""
+def _short_gangs_with_release_time(state: State, policy: GpuPolicy) -> Iterator[tuple[Group, int]]:
     if policy.release_short_gang_after_us is not None:
         for name, vacancies in state.gpu.vacancies.items():
             if vacancies.short_us is not None and (root := state.group_of(name)) is not None:

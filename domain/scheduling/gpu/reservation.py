@@ -52,7 +52,6 @@ class Reservation(NamedTuple):
 
     @property
     def entities(self) -> tuple[str, ...]:
-        """The names of all entities for which the capacity is reserved."""
         return self.entity, *self.successors
 
     @property

@@ -6,10 +6,10 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.gpu.avoided_nodes import (
-    closed_nodes,
     exclude_node_devices,
     exclude_nodes,
-    refusals_to_skip,
+    nodes_closed_by_device_errors,
+    refusals_still_in_force,
 )
 from ganger.domain.scheduling.gpu.holds import is_exempt_from_hold, logged_holds
 from ganger.domain.scheduling.gpu.kept_capacity import (
@@ -17,7 +17,7 @@ from ganger.domain.scheduling.gpu.kept_capacity import (
     kept_capacity_expiry_times,
     kept_capacity_reservations,
 )
-from ganger.domain.scheduling.gpu.release import release_times
+from ganger.domain.scheduling.gpu.release import times_gangs_become_releasable
 from ganger.domain.scheduling.gpu.reservation import Reservation, ReservationPurpose, apply_reservations
 from ganger.domain.scheduling.nominated_nodes import blocking_nominated_pods, usage_with_nominated
 from ganger.domain.state.objects import Pod
@@ -35,20 +35,20 @@ def active_reservations(state: State, now: int) -> Sequence[Reservation]:
         return [*kept_capacity_reservations(state, policy, now), *logged_holds(state)]
 
     return state.cached(
-        active_reservations, (state.position, next_timed_change(state, now)), list_reservations
+        active_reservations, (state.position, next_timer_expiry(state, now)), list_reservations
     )
 
 
-def next_timed_change(state: State, now: int) -> int | None:
+def next_timer_expiry(state: State, now: int) -> int | None:
     """The first time after `now` at which a reservation, pause or avoidance ends, or a release begins."""
     policy = state.policy
     assert policy is not None
     timers = state.cached(
-        next_timed_change,
+        next_timer_expiry,
         state.position,
         lambda: [
             *kept_capacity_expiry_times(state, policy),
-            *release_times(state, policy),
+            *times_gangs_become_releasable(state, policy),
             *state.gpu.setbacks.expiry_times(),
         ],
     )
@@ -56,7 +56,6 @@ def next_timed_change(state: State, now: int) -> int | None:
 
 
 def reservations_blocking(state: State, name: str, priority: int, now: int) -> list[Reservation]:
-    """The reservations that the entity `name` of `priority` must respect."""
     return [
         each
         for each in active_reservations(state, now)
@@ -97,8 +96,8 @@ def node_usage_for_attempt(state: State, entity: Entity, own: Sequence[Pod], now
     for leader in blocking_nominated_pods(state, entity.priority, own):
         apply_reservations(usage, follower_reservations(state, usage, leader))
     if state.gpu.setbacks.has_refusing_nodes:
-        exclude_node_devices(usage, closed_nodes(state, entity.namespace, now))
-        exclude_nodes(usage, (each.node for each in refusals_to_skip(state, entity, now)))
+        exclude_node_devices(usage, nodes_closed_by_device_errors(state, entity.namespace, now))
+        exclude_nodes(usage, (each.node for each in refusals_still_in_force(state, entity, now)))
     return usage
 
 
@@ -108,7 +107,7 @@ def is_blocked_by_reservation(state: State, entity: Entity, now: int) -> bool:
         return False
     stamp = active_reservations(state, now), state.nodes.current_columns()
     cache = state.cached(is_blocked_by_reservation, stamp, dict[tuple[PodShape, str], bool])
-    for shape in {pod.spec.shape for pod in state.pending_of(entity)}:
+    for shape in {pod.spec.shape for pod in state.pending_pods_of(entity)}:
         for each in blocking:
             if (key := (shape, each.entity)) not in cache:
                 cache[key] = any(fits_if_empty(state.nodes.facts(node), shape) for node in each.nodes)

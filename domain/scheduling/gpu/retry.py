@@ -6,7 +6,7 @@ not logged.
 
 To try every refused entity after every event would be slow. Two shortcuts do not change the result:
 
-- A refused entity is skipped if the nodes cannot take enough of its Pods (`attempt_candidates`).
+- A refused entity is skipped if the nodes cannot take enough of its Pods (`entities_worth_attempting`).
 - If the capacity is there but a filter refuses the Pods, the attempt is not repeated until something changes.
 """
 
@@ -14,8 +14,11 @@ from collections.abc import Hashable
 
 from ganger.domain.log.events import PreemptionPaused
 from ganger.domain.scheduling.decision import Decision
-from ganger.domain.scheduling.gpu.avoided_nodes import refusals_of
-from ganger.domain.scheduling.gpu.candidates import attempt_candidates, time_dependent_inputs
+from ganger.domain.scheduling.gpu.avoided_nodes import node_refusals_of_job
+from ganger.domain.scheduling.gpu.candidates import (
+    entities_worth_attempting,
+    reservations_and_releasable_gangs,
+)
 from ganger.domain.scheduling.gpu.order import GpuOrder, namespaces_compete
 from ganger.domain.scheduling.gpu.reservations import active_reservations, reservations_for_others
 from ganger.domain.scheduling.policy import Attempt
@@ -29,15 +32,15 @@ def next_decision(
 ) -> Decision | None:
     """The next attempt to log. With `ahead_of`, only the entities count that go before this overdue gang."""
     queue = state.queue
-    due = queue.first_due(now)
+    due = queue.next_entity_to_try(now)
     # 1. If nothing is refused or reserved, and no namespaces compete, the head of the queue is next.
     if not (queue.refused.lines or active_reservations(state, now) or namespaces_compete(state)):
         return None if due is None else attempt(due)
-    refused_again: set[Hashable] = state.cached(next_decision, _change_stamp(state, now), set)
+    refused_again: set[Hashable] = state.cached(next_decision, _cluster_change_cache_key(state, now), set)
     # 2. Go through the entities that may fit, in their order.
     order = GpuOrder(state, now)
-    for entity in attempt_candidates(state, now, order, due):
-        if ahead_of is not None and not order.goes_before_overdue(entity, ahead_of):
+    for entity in entities_worth_attempting(state, now, order, due):
+        if ahead_of is not None and not order.goes_before_overdue_gang(entity, ahead_of):
             break
         # 3. The attempt of a new or changed entity is logged, whatever it finds.
         if entity is due or queue.lane_of(entity, now) is Lane.ACTIVE:
@@ -45,7 +48,7 @@ def next_decision(
         if not entity.rejected or entity.gate is not None:
             continue
         # 4. A refused entity is tried, unless an equal attempt has failed since the last change.
-        if (key := _attempt_key(state, entity, now)) in refused_again:
+        if (key := _equal_attempts_key(state, entity, now)) in refused_again:
             continue
         decision = attempt(entity)
         # 5. Its attempt is logged only if it has an effect.
@@ -66,12 +69,17 @@ def attempt_has_effect(state: State, entity: Entity, decision: Decision) -> bool
     return len(decision.payloads) > 1 and entity.verdict is LastOutcome.REJECTED and has_changed
 
 
-def _change_stamp(state: State, now: int) -> object:
+def _cluster_change_cache_key(state: State, now: int) -> object:
     """A value that differs after each change that an attempt can notice."""
-    return tuple(state.queue.last_changes), len(state.listed), state.observed, _exemption_stamp(state, now)
+    return (
+        tuple(state.queue.last_changes),
+        len(state.listed),
+        state.observed,
+        _hold_exemption_cache_key(state, now),
+    )
 
 
-def _exemption_stamp(state: State, now: int) -> object:
+def _hold_exemption_cache_key(state: State, now: int) -> object:
     """A value that differs whenever an unchanged entity may have become exempt from a reservation."""
     deadlines = state.position if state.gpu.holds and state.read_objects else None  # of Jobs and Workloads
     # A gang that Kueue has admitted holds early, so an older gang can become exempt by time alone.
@@ -81,13 +89,12 @@ def _exemption_stamp(state: State, now: int) -> object:
     setbacks = state.gpu.setbacks
     ends = setbacks.expiry_times()
     avoided = ends and (dict(setbacks.device_errors), sorted(at for at in ends if at > now))
-    return time_dependent_inputs(state, now), state.policy, deadlines, moment, avoided
+    return reservations_and_releasable_gangs(state, now), state.policy, deadlines, moment, avoided
 
 
-def _attempt_key(state: State, entity: Entity, now: int) -> Hashable:
-    """A value that is equal for entities whose attempts have the same result."""
+def _equal_attempts_key(state: State, entity: Entity, now: int) -> Hashable:
     # Equal single Pods share a key, unless they have setbacks, a nomination, claims, or reserved capacity.
-    if entity.is_pod and not (preemption_pause(state, entity) or refusals_of(state, entity)):
+    if entity.is_pod and not (preemption_pause(state, entity) or node_refusals_of_job(state, entity)):
         pod = state.pods[entity.key]
         applicable = [each for each in active_reservations(state, now) if each.priority >= entity.priority]
         if (

@@ -24,7 +24,7 @@ from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.group_tree import PlacedPod
 from ganger.domain.scheduling.placements import candidate_domains
-from ganger.domain.scheduling.victims import DisruptionUnit, budget_allowances, charged_budgets
+from ganger.domain.scheduling.victims import DisruptionUnit, budget_allowances, budgets_charged_by_eviction
 from ganger.domain.state.gpu.minimum import irreplaceable_members
 from ganger.domain.state.objects import Group, SchedulingSpec
 from ganger.domain.state.state import State
@@ -95,9 +95,9 @@ class VictimCosts:
         self._budgets = list(state.budgets.values())
         self._needed: set[str] = set()
         """The members of elastic gangs without which their gangs cannot go on."""
-        self._gangs = self._elastic_gangs()
+        self._gangs = self._elastic_gang_by_unit()
 
-    def _elastic_gangs(self) -> dict[int, ElasticGang]:
+    def _elastic_gang_by_unit(self) -> dict[int, ElasticGang]:
         """Map each unit that is one member of another system's gang to it. Native groups are left out."""
         state, by_leaf = self.state, dict[str, list[int]]()
         for number in range(len(self.terminating), len(self.units)):
@@ -114,11 +114,11 @@ class VictimCosts:
         return {
             member: gang
             for gang in gangs.values()
-            if all(map(state.may_evict, state.bound_below(gang.root.kind, gang.root.key)))
+            if all(map(state.may_evict, state.bound_pods_below(gang.root.kind, gang.root.key)))
             for member in gang.members
         }
 
-    def pools_by_priority(self) -> Iterable[list[int]]:
+    def victim_pools_by_max_priority(self) -> Iterable[list[int]]:
         """For each priority, from the lowest, the units that have at most this priority."""
         for ceiling in sorted(set(self._priorities)):
             yield [number for number, priority in enumerate(self._priorities) if priority <= ceiling]
@@ -126,22 +126,23 @@ class VictimCosts:
     def cost(self, victims: Collection[int], before: EvictionTally | None = None) -> EvictionCost:
         tally = Counter(before) if self._allowed else None
         return EvictionCost(
-            0 if tally is None else sum(self.add_to_tally(each, tally) for each in sorted(victims)),
+            0
+            if tally is None
+            else sum(self.tally_and_count_violations(each, tally) for each in sorted(victims)),
             max(map(self._priorities.__getitem__, victims), default=_LOWEST),
             sum(map(self.gpus.__getitem__, victims)),
             sum(map(self.run_us.__getitem__, victims)),
             sum([len(self.units[each].pods) for each in victims]),
         )
 
-    def add_to_tally(self, victim: int, tally: EvictionTally) -> int:
-        """Add `victim` to `tally`, and return how many of its Pods violate a budget."""
+    def tally_and_count_violations(self, victim: int, tally: EvictionTally) -> int:
         if (gang := self._gangs.get(victim)) is not None:
             (member,) = self.units[victim].pods
             tally["group", str(member.group)] += 1
             tally["needed", gang.root.subject] += member.key in self._needed
         violations = 0
         for pod in self.units[victim].pods if self._allowed and victim not in self.terminating else ():
-            keys = [budget.key for budget in charged_budgets(self._budgets, pod)]
+            keys = [budget.key for budget in budgets_charged_by_eviction(self._budgets, pod)]
             tally.update(("budget", key) for key in keys)
             violations += any(tally["budget", key] > self._allowed[key] for key in keys)
         return violations
@@ -155,7 +156,7 @@ class VictimCosts:
             return sorted(victims, reverse=True)
         tally, keys = Counter(before), []
         for victim in sorted(victims, key=lambda each: (self.units[each].name in self._needed, each)):
-            violations, gang = self.add_to_tally(victim, tally), self._gangs.get(victim)
+            violations, gang = self.tally_and_count_violations(victim, tally), self._gangs.get(victim)
             lost = gang.members if gang is not None and self._falls_below_minimum(gang, tally) else [victim]
             keys.append((violations, sum(map(self.gpus.__getitem__, lost)), len(lost) > 1, victim))
         return [key[-1] for key in sorted(keys, reverse=True)]
@@ -168,7 +169,7 @@ class VictimCosts:
             return []
         tally, hit = Counter(before), {}
         for victim in sorted(self._gangs.keys() & victims):
-            self.add_to_tally(victim, tally)
+            self.tally_and_count_violations(victim, tally)
             hit[self._gangs[victim].root.subject] = self._gangs[victim]
         return [gang.members for gang in hit.values() if self._falls_below_minimum(gang, tally)]
 
@@ -196,12 +197,10 @@ class PodDemand(NamedTuple):
     amounts: ResourceAmounts
     rows: frozenset[int]
 
-    def count_fitting(self, free: ResourceAmounts) -> int:
-        """Count the Pods that fit on a node with so much `free`."""
+    def count_fitting_pods(self, free: ResourceAmounts) -> int:
         return max(min([left // each for left, each in zip(free, self.amounts, strict=True) if each]), 0)
 
     def count_fitting_by_row(self, free: AmountArray) -> AmountArray:
-        """Count the Pods that fit for each row of `free`."""
         fitting: AmountArray = np.min(
             [free[:, at] // each for at, each in enumerate(self.amounts) if each], axis=0
         )
@@ -244,7 +243,7 @@ class FreeResources:
         self._given_back: dict[int, FreeByRow] = {}
         self._units_on: dict[int, list[int]] = {}
 
-    def freed_by_unit(self, unit: int) -> FreeByRow:
+    def freed_by_evicting_unit(self, unit: int) -> FreeByRow:
         if (back := self._given_back.get(unit)) is None:
             back = self._given_back[unit] = {}
             pods = slice(*self._first_pod[unit : unit + 2])
@@ -257,8 +256,7 @@ class FreeResources:
             self._units_on[row] = list(dict.fromkeys(self._unit[self._row == row].tolist()))
         return self._units_on[row]
 
-    def fitting_without_victims(self, demand: PodDemand) -> dict[int, int]:
-        """How many Pods of `demand` fit without victims, on each row where some do."""
+    def pods_fitting_without_victims(self, demand: PodDemand) -> dict[int, int]:
         rooms = demand.count_fitting_by_row(self._free)
         return {row: int(rooms[row]) for row in demand.rows.intersection(np.flatnonzero(rooms).tolist())}
 
@@ -268,20 +266,19 @@ class FreeResources:
         """Return what is free on the nodes of `units` once they are evicted, or else are back."""
         changed: FreeByRow = {}
         for unit in units:
-            for row, amounts in self.freed_by_unit(unit).items():
+            for row, amounts in self.freed_by_evicting_unit(unit).items():
                 before = changed.get(row) or free.get(row) or self.free[row]
                 changed[row] = list(map(add if evicted else sub, before, amounts))
         return changed
 
     def count_gained_pods(self, demand: PodDemand, free: FreeByRow, changed: FreeByRow) -> int:
-        """Count how many more Pods of `demand` fit after the change."""
         return sum(
-            demand.count_fitting(after) - demand.count_fitting(free.get(row) or self.free[row])
+            demand.count_fitting_pods(after) - demand.count_fitting_pods(free.get(row) or self.free[row])
             for row, after in changed.items()
             if row in demand.rows
         )
 
-    def eviction_estimates(
+    def estimate_eviction_per_node(
         self, demand: PodDemand, free: FreeByRow, pool: frozenset[int], gone: set[int]
     ) -> Iterable[tuple[int, ...]]:
         """One tuple for each node on which a Pod fits without the units of `pool` that are not `gone` yet.
@@ -349,10 +346,12 @@ class VictimPlanner:
         """Victims out of `pool` that make room for `root`; None if this search finds none."""
         ending = self._costs.terminating
         start = VictimPlan(set(ending), Counter(), self._resources.free_after_eviction({}, ending))
-        plan = self._plan_group(root, frozenset(range(len(self._cleared))), start, frozenset(pool))
+        plan = self._plan_victims_for_group(
+            root, frozenset(range(len(self._cleared))), start, frozenset(pool)
+        )
         return None if plan is None else plan.victims
 
-    def _plan_group(
+    def _plan_victims_for_group(
         self, group: GroupToTry, rows: frozenset[int], start: VictimPlan, pool: frozenset[int]
     ) -> VictimPlan | None:
         below = [each for each in group.leader_subgroups or group.children if self._has_pods_to_place(each)]
@@ -362,12 +361,12 @@ class VictimPlanner:
         def plan_on_rows(part: frozenset[int]) -> VictimPlan | None:
             plan = VictimPlan(start.victims.copy(), start.tally.copy(), start.free.copy())
             for child in below:
-                if (further := self._plan_group(child, part, plan, pool)) is None:
+                if (further := self._plan_victims_for_group(child, part, plan, pool)) is None:
                     return None
                 plan = further
             for shape, count in shapes.items():
                 demand = self._demands[shape]
-                if not self._make_room(
+                if not self._add_victims_until_pods_fit(
                     plan, PodDemand(count, demand.amounts, demand.rows & part), shape, pool
                 ):
                     return None
@@ -376,14 +375,18 @@ class VictimPlanner:
         if (key := group.group.topology_key) is None:
             return plan_on_rows(rows)
         columns = self._cleared.columns
-        domains = map(columns.domains(key).rows_of, candidate_domains(columns, key, group.all_running()))
+        domains = map(
+            columns.domains(key).rows_of, candidate_domains(columns, key, group.all_running_members())
+        )
         plans = (plan_on_rows(part) for domain in domains if (part := rows.intersection(domain.tolist())))
         return min(filter(None, plans), key=lambda plan: self._costs.cost(plan.victims), default=None)
 
     def _has_pods_to_place(self, group: GroupToTry) -> bool:
         return any(pod.key in self._wanted for pod, _ in group.all_members())
 
-    def _make_room(self, plan: VictimPlan, demand: PodDemand, shape: PodShape, pool: frozenset[int]) -> bool:
+    def _add_victims_until_pods_fit(
+        self, plan: VictimPlan, demand: PodDemand, shape: PodShape, pool: frozenset[int]
+    ) -> bool:
         """Add victims and the Pods of `demand` to `plan`; return whether all Pods fit."""
         costs, resources, most = self._costs, self._resources, self._most[shape]
         lacking, planned = demand.pods, Counter[int]()
@@ -392,7 +395,7 @@ class VictimPlanner:
             nonlocal lacking
             for row in sorted(rows):
                 free = plan.free.get(row) or resources.free[row]
-                if count := min(demand.count_fitting(free), most - planned[row], lacking):
+                if count := min(demand.count_fitting_pods(free), most - planned[row], lacking):
                     plan.free[row] = [
                         left - count * each for left, each in zip(free, demand.amounts, strict=True)
                     ]
@@ -401,20 +404,23 @@ class VictimPlanner:
 
         def offer_for_row(row: int) -> VictimOffer | None:
             return (
-                self._cheapest_offer(plan, demand, row, pool, lacking)
+                self._cheapest_victims_for_one_pod(plan, demand, row, pool, lacking)
                 if lacking and planned[row] < most
                 else None
             )
 
         # 1. Use the capacity that is free already.
         fill_free_capacity(
-            demand.rows.intersection(plan.free).union(resources.fitting_without_victims(demand))
+            demand.rows.intersection(plan.free).union(resources.pods_fitting_without_victims(demand))
         )
         # 2. Offers are costly to compute. So each node enters the heap with a low estimate of its price.
         estimates = list(
-            resources.eviction_estimates(demand, plan.free, pool, plan.victims) if lacking else ()
+            resources.estimate_eviction_per_node(demand, plan.free, pool, plan.victims) if lacking else ()
         )
-        offers = [(_price_per_pod(0, gpus, run_us, room), row) for row, room, gpus, run_us, _ in estimates]
+        offers = [
+            (_eviction_cost_per_gained_pod(0, gpus, run_us, room), row)
+            for row, room, gpus, run_us, _ in estimates
+        ]
         dearest = {row: unit for row, *_, unit in estimates if unit >= 0}
         heapq.heapify(offers)
         # 3. Take the cheapest node. If its real price is higher than its entry, put it back with that price.
@@ -422,7 +428,7 @@ class VictimPlanner:
             old_price, row = heapq.heappop(offers)
             # A large victim costs more for each Pod when only a few Pods are still lacking.
             if (unit := dearest.get(row)) is not None and unit not in plan.victims:
-                least = _price_per_pod(0, costs.gpus[unit], costs.run_us[unit], lacking)
+                least = _eviction_cost_per_gained_pod(0, costs.gpus[unit], costs.run_us[unit], lacking)
                 if least > old_price:
                     heapq.heappush(offers, (least, row))
                     continue
@@ -434,7 +440,7 @@ class VictimPlanner:
                 continue
             # 4. Accept the offer, fill the nodes that it frees, and renew their offers.
             for victim in victims:
-                costs.add_to_tally(victim, plan.tally)
+                costs.tally_and_count_violations(victim, plan.tally)
             changed = resources.free_after_eviction(plan.free, victims)
             plan.victims.update(victims)
             plan.free.update(changed)
@@ -443,13 +449,13 @@ class VictimPlanner:
                 heapq.heappush(offers, each[:2])
         return not lacking
 
-    def _cheapest_offer(
+    def _cheapest_victims_for_one_pod(
         self, plan: VictimPlan, demand: PodDemand, row: int, pool: frozenset[int], lacking: int
     ) -> VictimOffer | None:
         """The victims that let one more Pod fit on `row`; None if `pool` has no such victims."""
         costs, resources = self._costs, self._resources
         units = [unit for unit in resources.units_on(row) if unit in pool and unit not in plan.victims]
-        back = [resources.freed_by_unit(unit)[row] for unit in units]
+        back = [resources.freed_by_evicting_unit(unit)[row] for unit in units]
         all_free = map(sum, zip(plan.free.get(row) or resources.free[row], *back, strict=True))
         slack = list(map(sub, all_free, demand.amounts))
         if not units or min(compress(slack, demand.amounts)) < 0:
@@ -457,21 +463,23 @@ class VictimPlanner:
         # Start with all units evicted, and spare each unit that the slack allows, the most costly first.
         needed = []
         for unit in costs.most_costly_first(units, plan.tally):
-            left = list(map(sub, slack, resources.freed_by_unit(unit)[row]))
+            left = list(map(sub, slack, resources.freed_by_evicting_unit(unit)[row]))
             if min(compress(left, demand.amounts)) < 0:
                 needed.append(unit)
             else:
                 slack = left
         victims = costs.with_whole_gangs(needed, plan.tally) - plan.victims
-        if any(len(resources.freed_by_unit(unit)) > 1 for unit in victims):
+        if any(len(resources.freed_by_evicting_unit(unit)) > 1 for unit in victims):
             gain = resources.count_gained_pods(
                 demand, plan.free, resources.free_after_eviction(plan.free, victims)
             )
         else:
-            gain = 1 + demand.count_fitting(slack)
+            gain = 1 + demand.count_fitting_pods(slack)
         violations, _, gpus, run_us, _ = costs.cost(victims, plan.tally)
-        return VictimOffer(_price_per_pod(violations, gpus, run_us, min(gain, lacking)), row, victims)
+        return VictimOffer(
+            _eviction_cost_per_gained_pod(violations, gpus, run_us, min(gain, lacking)), row, victims
+        )
 
 
-def _price_per_pod(violations: int, gpus: int, run_us: int, gain: int) -> tuple[int, int, int]:
+def _eviction_cost_per_gained_pod(violations: int, gpus: int, run_us: int, gain: int) -> tuple[int, int, int]:
     return violations * _PRECISION // gain, gpus * _PRECISION // gain, run_us // gain

@@ -21,7 +21,7 @@ def evictable_units(
     units = units_below_priority(state, priority) if may_preempt else []
     released = releasable_units_for(state, name, priority, now) if state.gpu.vacancies else []
     found = (
-        replace_with_whole_units(state, merge_gangs_at_minimum(state, units), released)
+        replace_pods_with_whole_gangs(state, merge_gangs_at_minimum(state, units), released)
         if units or released
         else []
     )
@@ -37,22 +37,21 @@ def without_stuck_pods(state: State, units: list[DisruptionUnit]) -> list[Disrup
 
 
 def merge_gangs_at_minimum(state: State, units: Sequence[DisruptionUnit]) -> list[DisruptionUnit]:
-    """`units`, in which each gang that can lose no member has become one unit."""
+    """Return the victim `units`, with each gang that can lose no member merged into one unit."""
     gangs = _count_pods_by_gang(state, (unit.pods[0] for unit in units if len(unit.pods) == 1))
     whole = [
         root
         for root, members in gangs.values()
         if not any(state.has_minimum(root, {leaf: -1}) for leaf in members)
     ]
-    return replace_with_whole_units(
+    return replace_pods_with_whole_gangs(
         state, units, [whole_group_unit(state, root, root.priority) for root in whole]
     )
 
 
-def replace_with_whole_units(
+def replace_pods_with_whole_gangs(
     state: State, units: Sequence[DisruptionUnit], whole: Iterable[DisruptionUnit]
 ) -> list[DisruptionUnit]:
-    """`units`, in which each evictable unit of `whole` replaces the units of its Pods."""
     allowed = [unit for unit in whole if all(map(state.may_evict, unit.pods))]
     if not allowed:
         return list(units)

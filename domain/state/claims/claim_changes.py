@@ -100,7 +100,7 @@ def _append_if_missing(parent: dict[str, Any], field: str, item: object) -> None
 _Manifest: TypeAlias = dict[str, Any]
 
 
-def preserve_choice(kind: str, stored: StoredObject, chosen: bytes) -> None:
+def reapply_unconfirmed_choice(kind: str, stored: StoredObject, chosen: bytes) -> None:
     """Merge ganger's choice from `chosen`, the previous body, into the newly observed `stored.body`."""
     before, seen = stored.observed, stored.body
     stored.observed = b""

@@ -12,7 +12,7 @@ from ganger.domain.volumes.objects import VolumeObjects
 
 
 class ClaimIndex:
-    """Mutable, owned by one State. The order of its entries differs after a snapshot, so it means nothing."""
+    """An index of the Pods that use each claim. It is mutable, owned by one State, and unordered."""
 
     def __init__(self, volumes: VolumeObjects, devices: DeviceObjects) -> None:
         self._pods_on: dict[str, dict[str, VolumeNeeds]] = {}
@@ -32,13 +32,12 @@ class ClaimIndex:
         return other
 
     @property
-    def any_in_use(self) -> bool:
+    def any_pod_uses_claims(self) -> bool:
         """Whether a pending Pod names a claim, or a Pod on a node has volumes."""
         return bool(self._pending or self._pods_on)
 
     @property
-    def any_pending(self) -> bool:
-        """Whether a pending Pod has volumes or `resourceClaims`."""
+    def any_pending_pod_has_claims(self) -> bool:
         return bool(self._named_by)
 
     def pending_pods_of(self, claim: str) -> list[str]:
@@ -46,12 +45,12 @@ class ClaimIndex:
         return sorted(self._pending.get(claim, ()))
 
     def add_pending(self, pod: Claimant, profile: Profile) -> None:
-        from ganger.domain.nodes.plugins.registry import claim_plugins  # many folds need no plugins
+        from ganger.domain.nodes.plugins.registry import enabled_claim_plugins  # many folds need no plugins
 
         self._named_by[pod.key] = tuple(dict.fromkeys(claims_named_by(pod)))
         for claim in self._named_by[pod.key]:
             self._pending.setdefault(claim, {})[pod.key] = None
-        for plugin in claim_plugins(profile):
+        for plugin in enabled_claim_plugins(profile):
             if (text := plugin.pre_enqueue(pod, self.cluster)) is not None:
                 self.gates.setdefault(pod.key, QueueGate(Lane.GATED, plugin.name, text))
 

@@ -4,7 +4,7 @@ The devices of a DeviceClass for GPUs appear as one more resource, `GPU_DEVICES`
 ResourceSlices name, and the shape of a Pod requests as many as its claims do. So the rules that pack, order
 and reserve need not know about claims. The number cannot tell whether a claim can be allocated: that is left
 to DynamicResources. It refuses a Pod only on a node where such devices are reserved
-(`NodeUsage.nodes_limited_by`).
+(`NodeUsage.nodes_enforcing_resource`).
 
 A Pod is counted when it is added to the State, and again when one of its claims or a DeviceClass changes.
 A claim that several Pods name counts for each of them.
@@ -19,7 +19,7 @@ from msgspec.structs import replace
 
 from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.devices.resource_claims import DeviceClassFacts
-from ganger.domain.kube.gpu_names import is_gpu, is_named_for_gpus
+from ganger.domain.kube.gpu_names import is_gpu, is_gpu_device_class_name
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import GPU_DEVICES
 from ganger.domain.state.objects import Pod
@@ -34,7 +34,10 @@ class ClaimedGpus(NamedTuple):
 
 
 class GpuClaims:
-    """Mutable, owned by one State, and derived from it. It is empty without a DeviceClass for GPUs."""
+    """An index of the GPUs that each Pod claims through DRA; empty without a DeviceClass for GPUs.
+
+    It is mutable, owned by one State, and derived from it.
+    """
 
     def __init__(self) -> None:
         self.named: tuple[str, ...] = ()
@@ -85,7 +88,8 @@ class GpuClaims:
         served = {
             name: int(amount)
             for name, amount in (pod.spec.shape.requests if pod.spec.extended else ())
-            if (serving := devices.class_for_resource(name)) is not None and serving.name in self.classes
+            if (serving := devices.class_for_extended_resource(name)) is not None
+            and serving.name in self.classes
         }
         if not claims and not served:
             return None
@@ -114,7 +118,7 @@ def gpu_device_classes(
     return {
         each.name: each
         for each in classes
-        if is_named_for_gpus(each.name)
+        if is_gpu_device_class_name(each.name)
         or any(is_gpu(name, named) for name in (each.name, each.extended_resource or ""))
     }
 

@@ -10,7 +10,7 @@ from ganger.domain.devices.allocations import AllocatedDevice, parse_allocation
 from ganger.domain.kube.kinds import POD, RESOURCE_CLAIM
 from ganger.domain.log import events as ev
 from ganger.domain.nodes.plugins.claims.claim_cycle import PodRefused
-from ganger.domain.nodes.plugins.claims.dynamic_resources import used_claims
+from ganger.domain.nodes.plugins.claims.dynamic_resources import resource_claims_of_pod
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import unread_device_kinds, unread_volume_kinds
@@ -25,7 +25,7 @@ def unsupported_claim_message(state: State, pod: Pod) -> str | None:
     if unread := next(chain(unread_volume_kinds(state, pod), unread_device_kinds(state, pod)), None):
         return f"ganger cannot evaluate the claims of this Pod: it has not read all {unread.resource}"
     try:
-        claims = used_claims(state.claimant(pod), state.devices.claims)
+        claims = resource_claims_of_pod(state.claimant_of(pod), state.devices.claims)
     except PodRefused as refusal:
         return str(refusal)
     if claims and (RESOURCE_CLAIM.name, "") not in state.listed:
@@ -42,7 +42,7 @@ def unsupported_claim_message(state: State, pod: Pod) -> str | None:
     return None
 
 
-def unsupported_choice_message(chosen: Iterable[ev.ClaimPayload]) -> str | None:
+def unsupported_allocation_message(chosen: Iterable[ev.ClaimPayload]) -> str | None:
     """Return why ganger cannot write the devices that an attempt has `chosen`; None if it can."""
     for each in chosen:
         if isinstance(each, ev.ResourceClaimAdded):

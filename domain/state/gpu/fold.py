@@ -13,11 +13,11 @@ from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.policy import FAIR
 from ganger.domain.log import events as ev
 from ganger.domain.state.gpu import job_records, node_closures, pauses, refusals, stuck_pods
-from ganger.domain.state.gpu.part import HeldNodes, Setbacks
+from ganger.domain.state.gpu.policy_state import HeldNodes, Setbacks
 from ganger.domain.state.gpu.vacancies import POD_KEY_FIELDS, reduce_with_vacancies, refresh_all_vacancies
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import LastOutcome
-from ganger.domain.state.requeueing import update_pod_entity
+from ganger.domain.state.requeueing import update_single_pod_entity
 from ganger.domain.state.state import State
 
 
@@ -35,15 +35,17 @@ Reducer: TypeAlias = Callable[[State, Any, int, int], None]
 
 REDUCERS: Final[Mapping[type[ev.Fact], Reducer]] = {
     ev.NodesHeld: _apply_nodes_held,
-    ev.HoldPaused: pauses.apply_paused,
-    ev.PreemptionPaused: pauses.apply_paused,
+    ev.HoldPaused: pauses.apply_pause_event,
+    ev.PreemptionPaused: pauses.apply_pause_event,
     ev.NodeRefused: refusals.apply_node_refused,
     ev.PodStuck: stuck_pods.apply_pod_stuck,
 }
-"""For the events that only this policy has."""
+"""The reducers for the events that only the policy `gpu` has."""
 
 
-def reduce_under_policy(reduce: Reducer, state: State, payload: ev.Payload, position: int, at: int) -> None:
+def reduce_with_gpu_policy(
+    reduce: Reducer, state: State, payload: ev.Payload, position: int, at: int
+) -> None:
     """Call `reduce` for `payload`, and record what the event means to the policy."""
     part = state.gpu
     setbacks = part.setbacks
@@ -60,25 +62,28 @@ def reduce_under_policy(reduce: Reducer, state: State, payload: ev.Payload, posi
     if key is not None:
         job_records.update_job_record(state, key, before, payload, at)
     elif (part.jobs or part.failures) and isinstance(payload, ev.ObjectObserved | ev.ObjectGone):
-        job_records.on_owner_changed(state, payload)
+        job_records.drop_records_of_ended_jobs(state, payload)
     if part.ahead:
         _reorder_returning_pods(state, f"Pod/{key}", position, at, is_new=before is None)
     if part.holds:
         _drop_ended_holds(state, payload, at)
     if setbacks.stuck:
-        stuck_pods.drop_stopped_pods(state)
+        stuck_pods.unmark_stopped_pods(state)
     if type(payload) is ev.PodEvicted and part.policy is not None:
         pauses.record_victim(state, payload)
     if setbacks.preemptions or setbacks.holds:
         if type(payload) is ev.PodUpdated and payload.spared:
-            pauses.on_victim_spared(state, payload.key)
+            pauses.forget_spared_victim(state, payload.key)
         if isinstance(payload, ev.PodBound):  # or BindingCompleted
-            pauses.on_pod_bound(state, state.pods[payload.pod])
+            pauses.drop_pause_if_started(state, state.pods[payload.pod])
         pauses.drop_ended_pauses(state)
 
 
 def _reorder_returning_pods(state: State, changed: str, position: int, at: int, *, is_new: bool) -> None:
-    """Move the `changed` Pod ahead if it returns, and those back whose hour is over. They keep their wait."""
+    """Move the `changed` Pod ahead in the queue if it replaces a lost Pod.
+
+    Move those back whose return window of an hour is over. They keep their wait.
+    """
     ahead, entities = state.gpu.ahead, state.queue.entities
     some_end = min(ahead.values())[0] <= at
     moved = sorted(name for name, (end, _) in ahead.items() if end <= at) if some_end else []
@@ -90,7 +95,7 @@ def _reorder_returning_pods(state: State, changed: str, position: int, at: int, 
         moved.append(changed)
     for name in moved:
         if name in entities:
-            update_pod_entity(state, name, state.pods[entities[name].key], position, at)
+            update_single_pod_entity(state, name, state.pods[entities[name].key], position, at)
 
 
 def _reduce_pod_event(reduce: Reducer, state: State, payload: ev.Payload, position: int, at: int) -> None:
@@ -105,15 +110,15 @@ def _reduce_pod_event(reduce: Reducer, state: State, payload: ev.Payload, positi
         # A kubelet sets the start time when it admits a Pod, but also when it rejects and fails it.
         has_started = pod.started_us is not None and pod.phase != "Failed"
         is_admitted = was_on is not None and has_started and not had_started
-        refusals.on_pod_changed(state, pod, is_admitted=is_admitted)
-        node_closures.on_pod_changed(
+        refusals.drop_outdated_refusals(state, pod, is_admitted=is_admitted)
+        node_closures.track_probe_pod(
             state, pod, position, was_placed=was_on is not None, is_admitted=is_admitted
         )
     is_on = pod.node if key in state.pods and not pod.terminal else None
     if was_on != is_on:
         _count_hold_bypasses(state, pod, was_on or str(is_on), has_come=was_on is None)
         if is_on is not None:
-            pauses.on_pod_placed(state, pod, is_on)
+            pauses.record_refilled_node(state, pod, is_on)
 
 
 def _reduce_node_event(
@@ -129,17 +134,17 @@ def _reduce_node_event(
     now = state.nodes.facts(node) if node in state.nodes else None
     forgets = now is None or (before.unschedulable and not now.unschedulable)
     if now is None or forgets or (now.allocatable, now.taints) != (before.allocatable, before.taints):
-        refusals.on_node_changed(state, node, position, at, forgets=forgets)
-        node_closures.on_node_changed(state, node, at, forgets=forgets)
+        refusals.stop_skipping_node(state, node, position, at, forgets=forgets)
+        node_closures.reopen_changed_node(state, node, at, forgets=forgets)
 
 
-def reset_for_policy(state: State, at: int) -> None:
+def rebuild_gpu_policy_state(state: State, at: int) -> None:
     """Rebuild `state.gpu` after the policy or the scheduler names have changed."""
     part = state.gpu
     part.in_use = {}
     for pod in state.pods.values():
         if pod.node is not None and not pod.terminal:
-            part.update_usage(pod.node, pod, 1, state.gpus_of)
+            part.update_gpu_usage(pod.node, pod, 1, state.gpus_of)
     if part.policy is None:
         part.holds, part.turns, part.setbacks = {}, {}, Setbacks()
         part.jobs, part.ahead, part.failures = {}, {}, {}

@@ -18,7 +18,7 @@ from ganger.domain.kube.messages import PREEMPTED
 from ganger.domain.kube.policy import FAIR
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.domain.state.gpu.part import JobRecord
+from ganger.domain.state.gpu.policy_state import JobRecord
 from ganger.domain.state.gpu.stuck_pods import is_being_deleted
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
@@ -27,7 +27,7 @@ from ganger.domain.state.wanted_pods import controller_of, failed_pod_count, ope
 
 RETURN_US: Final = 3600 * SECOND
 PROPER_RUN_US: Final = 600 * SECOND
-"""How long a job runs with its minimum in a proper run: as long as its nodes are kept in a backoff."""
+"""The run time after which a start counts as successful: as long as nodes are kept in a backoff."""
 
 # Source: Kubernetes 1.34, DefaultJobPodFailureBackOff and MaxJobPodFailureBackOff of the Job controller.
 _FIRST_BACKOFF_US: Final = 10 * SECOND
@@ -48,7 +48,7 @@ def job_subject_of_entity(state: State, entity: Entity) -> str:
 def job_record_of(state: State, pod: Pod) -> JobRecord | None:
     """Return the record of the job of `pod`. A rollout is a new job, so its Pods have none at first."""
     record = state.gpu.jobs.get(job_subject_of(state, pod)) if state.gpu.jobs else None
-    return record if record is not None and record.revision == _revision_of(pod) else None
+    return record if record is not None and record.revision == _template_revision_of(pod) else None
 
 
 def return_window_end(record: JobRecord | None) -> int | None:
@@ -59,17 +59,17 @@ def is_in_return_window(record: JobRecord | None, now: int) -> bool:
     return (end := return_window_end(record)) is not None and now < end
 
 
-def has_run_long_enough(since: int | None, now: int) -> bool:
+def has_run_for_ten_minutes(since: int | None, now: int) -> bool:
     return since is not None and now - since >= PROPER_RUN_US
 
 
-def backoff_of(record: JobRecord) -> int:
+def job_controller_backoff_us(record: JobRecord) -> int:
     """Return the Job controller's delay after the last failure; 0 for Pods of another controller."""
     return record.failures and min(_FIRST_BACKOFF_US << min(record.failures - 1, 16), _LONGEST_BACKOFF_US)
 
 
-class PodBefore(NamedTuple):
-    """A Pod before an event. `waiting_since` is the begin of its job's wait, if that has not started."""
+class PodBeforeEvent(NamedTuple):
+    """A Pod as it was before an event. `waiting_since` is None unless its job was about to start."""
 
     pod: Pod
     job: str
@@ -78,39 +78,40 @@ class PodBefore(NamedTuple):
     waiting_since: int | None
 
 
-def capture_pod_before(state: State, key: str, payload: ev.Payload) -> PodBefore | None:
+def capture_pod_before(state: State, key: str, payload: ev.Payload) -> PodBeforeEvent | None:
     if (pod := state.pods.get(key)) is None:
         return None
     entity = state.entity_of(pod) if type(payload) in (ev.PodAssumed, ev.PodBound) else None
     root = None if entity is None or entity.is_pod else state.group_of(entity.name)
     since = None if entity is None or (root is not None and state.has_minimum(root)) else entity.timestamp
-    return PodBefore(pod, job_subject_of(state, pod), pod.node, _is_active(state, pod), since)
+    return PodBeforeEvent(pod, job_subject_of(state, pod), pod.node, _is_active(state, pod), since)
 
 
-def update_job_record(state: State, key: str, before: PodBefore | None, payload: ev.Payload, at: int) -> None:
-    """Update the record of the job of the Pod `key`, to which `payload` has just been applied."""
+def update_job_record(
+    state: State, key: str, before: PodBeforeEvent | None, payload: ev.Payload, at: int
+) -> None:
     pod, jobs = state.pods.get(key), state.gpu.jobs
     if before is None:
         if pod is not None and pod.group is None and pod.node is None:
-            _on_single_pod_added(state, pod, at)
+            _match_new_pod_to_lost_pod(state, pod, at)
         return
     if before.waiting_since is not None and (record := _get_or_create_record(state, before)) is not None:
         jobs[before.job] = replace(record, starting_wait_us=max(at - before.waiting_since, 0))
     # The last answer to the bindings of a gang can be the refusal of a member above its minimum.
     is_answer = isinstance(payload, ev.PodBound) or (before.pod.group and type(payload) is ev.BindingFailed)
     if is_answer and (record := jobs.get(before.job)):
-        if has_started(state, state.entity_name(before.pod)):
-            jobs[before.job] = _record_after_start(state, record, before.pod, at, is_whole=True)
+        if has_entity_started(state, state.entity_name(before.pod)):
+            jobs[before.job] = _job_record_after_start(state, record, before.pod, at, is_whole=True)
     elif isinstance(payload, ev.PodEvicted) and (record := _get_or_create_record(state, before)):
         if payload.released:
             jobs[before.job] = replace(record, lost_us=None, is_released=True)
         else:  # a hold on its nodes ends before its deletion shows
             jobs[before.job] = _with_nodes_held_by_others(state, record, before)
     if before.is_active and not (pod is not None and _is_active(state, pod)):
-        _on_pod_ended(state, before, pod or before.pod, at)
+        _record_pod_end(state, before, pod or before.pod, at)
 
 
-def has_started(state: State, name: str) -> bool:
+def has_entity_started(state: State, name: str) -> bool:
     """Whether the entity `name`, of which a Pod has just been bound, has its minimum for certain."""
     root = state.group_of(name)
     return root is None or (state.has_minimum(root) and not is_being_bound(state, name))
@@ -118,12 +119,12 @@ def has_started(state: State, name: str) -> bool:
 
 def is_being_bound(state: State, name: str) -> bool:
     kind, _, key = name.partition("/")
-    leaves = () if kind == "Pod" else state.leaves_of(kind, key)
+    leaves = () if kind == "Pod" else state.leaf_group_keys(kind, key)
     bound = (pod for leaf in leaves for pod in reversed(state.members_of(leaf).bound))
     return bool(state.assumed) and any(pod in state.assumed for pod in (bound if leaves else [key]))
 
 
-def is_victim(pod: Pod) -> bool:
+def is_preemption_victim(pod: Pod) -> bool:
     """Return whether the scheduler has evicted `pod`. Then its capacity is meant for the preemptor."""
     return pod.disruption is not None and pod.disruption.reason == PREEMPTED
 
@@ -132,13 +133,13 @@ def _is_active(state: State, pod: Pod) -> bool:
     return not (pod.terminal or is_being_deleted(state, pod))
 
 
-def _revision_of(pod: Pod) -> str:
+def _template_revision_of(pod: Pod) -> str:
     return next((value for label, value in pod.labels if label in _REVISIONS), "") if pod.service else ""
 
 
-def _get_or_create_record(state: State, before: PodBefore) -> JobRecord | None:
+def _get_or_create_record(state: State, before: PodBeforeEvent) -> JobRecord | None:
     """Return the job's record, or a new one for a job older than the log; None if no owner wants Pods."""
-    record, revision = state.gpu.jobs.get(before.job), _revision_of(before.pod)
+    record, revision = state.gpu.jobs.get(before.job), _template_revision_of(before.pod)
     if record is not None and (record.revision == revision or before.waiting_since is None):
         return record if record.revision == revision else None  # an old Pod of a rollout is no loss
     objects, pod = state.read_objects, before.pod
@@ -150,7 +151,9 @@ def _get_or_create_record(state: State, before: PodBefore) -> JobRecord | None:
     )
 
 
-def _record_after_start(state: State, record: JobRecord, pod: Pod, at: int, *, is_whole: bool) -> JobRecord:
+def _job_record_after_start(
+    state: State, record: JobRecord, pod: Pod, at: int, *, is_whole: bool
+) -> JobRecord:
     """Return `record` once `pod` is bound. Unless `is_whole`, its gang has never got its minimum."""
     pause = state.gpu.setbacks.preemptions.get(state.entity_name(pod))
     if pause is not None and pause.victims:
@@ -172,7 +175,7 @@ def _record_after_start(state: State, record: JobRecord, pod: Pod, at: int, *, i
     )
 
 
-def _on_pod_ended(state: State, before: PodBefore, pod: Pod, at: int) -> None:
+def _record_pod_end(state: State, before: PodBeforeEvent, pod: Pod, at: int) -> None:
     jobs = state.gpu.jobs
     if pod.phase == "Succeeded":
         if before.job in jobs:
@@ -190,24 +193,26 @@ def _on_pod_ended(state: State, before: PodBefore, pod: Pod, at: int) -> None:
         )
         record = replace(record, failures=earlier + 1)
     if before.node is not None and pod.group is not None and record.starting_wait_us is not None:
-        record = record if record.is_released else _record_after_start(state, record, pod, at, is_whole=False)
+        record = (
+            record if record.is_released else _job_record_after_start(state, record, pod, at, is_whole=False)
+        )
     if before.node is not None and not record.is_released:
         begins = pod.started_us, pod.started_us if pod.group is None else record.whole_us
-        if all(has_run_long_enough(each, at) for each in begins):
+        if all(has_run_for_ten_minutes(each, at) for each in begins):
             record = replace(record, lost_us=at, pause=None, unpaid=None)
         if record.whole_us is not None and not _still_has_minimum(state, before.job):
             record = replace(record, whole_us=None)
         lost_us = at if record.lost_us is None else record.lost_us
         pause = record.unpaid or record.pause
         record = replace(record, lost_us=lost_us, lacking=record.lacking + 1, pause=pause, unpaid=None)
-        if not is_victim(pod):
+        if not is_preemption_victim(pod):
             record = _with_nodes_held_by_others(state, record, before)
         if pod.group is not None and pod.disruption is not None:
             record = replace(record, is_disrupted=True)
     jobs[before.job] = record
 
 
-def _with_nodes_held_by_others(state: State, record: JobRecord, lost: PodBefore) -> JobRecord:
+def _with_nodes_held_by_others(state: State, record: JobRecord, lost: PodBeforeEvent) -> JobRecord:
     nodes = set(record.held_by_others)
     for name, held in state.gpu.holds.items() if lost.pod.group is not None else ():
         holder = state.queue.entities.get(name)
@@ -219,12 +224,12 @@ def _with_nodes_held_by_others(state: State, record: JobRecord, lost: PodBefore)
 def _still_has_minimum(state: State, gang: str) -> bool:
     if (root := state.group_of(gang)) is None:
         return False
-    leaving = Counter(str(pod.group) for pod in state.bound_below(root.kind, root.key) if pod.deletion)
+    leaving = Counter(str(pod.group) for pod in state.bound_pods_below(root.kind, root.key) if pod.deletion)
     return state.has_minimum(root, {group: -count for group, count in leaving.items()})
 
 
-def _on_single_pod_added(state: State, pod: Pod, at: int) -> None:
-    """Let `pod` take the place of a lost one, if its job lacks one. `waits` then reads `GpuPart.ahead`."""
+def _match_new_pod_to_lost_pod(state: State, pod: Pod, at: int) -> None:
+    """Let `pod` take the queue position of a Pod that its job has lost, via `GpuPart.ahead`."""
     record, part = job_record_of(state, pod), state.gpu
     if record is not None and record.lacking:
         end = return_window_end(record)
@@ -236,7 +241,7 @@ def _on_single_pod_added(state: State, pod: Pod, at: int) -> None:
 
 
 def carried_over_wait(state: State, entity: Entity, newest: Pod) -> int:
-    """Return how long the job of `entity` had waited before it started, if `entity` is its return; else 0."""
+    """Return how long the job had waited before it started, if `entity` replaces lost Pods; else 0."""
     if entity.is_pod:
         return state.gpu.ahead.get(entity.name, (0, 0))[1]
     record = job_record_of(state, newest)
@@ -253,7 +258,7 @@ def goes_first_in_namespace(state: State, entity: Entity) -> bool:
     return entity.name in state.gpu.ahead and state.policy is not None and state.policy.order == FAIR
 
 
-def on_owner_changed(state: State, changed: ev.ObjectObserved | ev.ObjectGone) -> None:
+def drop_records_of_ended_jobs(state: State, changed: ev.ObjectObserved | ev.ObjectGone) -> None:
     """Drop the records of the jobs whose owner has ended, is suspended, or is gone."""
     names = f"{changed.kind}/{changed.key}", f"{changed.kind.partition('.')[0]}/{changed.key}"
     if wanted_pod_count(state.read_objects, names[0]) == 0:

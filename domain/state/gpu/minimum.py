@@ -22,7 +22,7 @@ POD_NAME_LABELS: Final = frozenset({"statefulset.kubernetes.io/pod-name"})
 _PER_POD_LABELS: Final = INDEX_LABELS | POD_NAME_LABELS
 
 
-def followers_complete_minimum(state: State, root: Group) -> bool:
+def has_minimum_with_followers(state: State, root: Group) -> bool:
     """Whether `root` lacks its minimum, but reaches it with the followers of its pending leaders.
 
     Followers are created only once their leader has a node. So the policy `gpu` tries such a gang anyway.
@@ -41,7 +41,7 @@ def is_below_task_minimum(state: State, root: Group) -> bool:
     members = state.members_of(root.key)
     if not root.task_minimums or state.policy is None or members.bound:
         return False
-    tasks = Counter(_task_of(state.pods[key]) for key in members.pending)
+    tasks = Counter(_volcano_task_of(state.pods[key]) for key in members.pending)
     del tasks[None]  # if no Pod has the label, the tasks are unknown
     return bool(tasks) and any(tasks[task] < count for task, count in root.task_minimums)
 
@@ -63,7 +63,7 @@ def irreplaceable_members(state: State, group: Group) -> frozenset[str]:
     needed = {
         pod.key
         for task, count in group.task_minimums
-        for pod in [each for each in pods if _task_of(each) == task][:count]
+        for pod in [each for each in pods if _volcano_task_of(each) == task][:count]
     }
     templates = Counter(map(_template_key, pods))
     alone = {pod.key for pod in pods if templates[_template_key(pod)] == 1}
@@ -73,7 +73,7 @@ def irreplaceable_members(state: State, group: Group) -> frozenset[str]:
     return frozenset(needed)
 
 
-def _task_of(pod: Pod) -> str | None:
+def _volcano_task_of(pod: Pod) -> str | None:
     return dict(pod.labels).get(TASK_LABEL)
 
 

@@ -9,8 +9,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.kube.times import SECOND
-from ganger.domain.state.gpu.part import DeviceErrors, namespace_of
 from ganger.domain.state.gpu.pauses import exponential_backoff
+from ganger.domain.state.gpu.policy_state import DeviceErrors, namespace_of_job
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import ChangeKind
 from ganger.domain.state.state import State
@@ -33,7 +33,9 @@ def record_device_error(state: State, node: str, job: str, at: int) -> None:
     by_node = state.gpu.setbacks.device_errors
     errors = by_node.get(node, DeviceErrors())
     jobs = errors.jobs
-    if job not in jobs and (len(jobs) < JOBS_TO_CLOSE or errors.namespace not in (None, namespace_of(job))):
+    if job not in jobs and (
+        len(jobs) < JOBS_TO_CLOSE or errors.namespace not in (None, namespace_of_job(job))
+    ):
         jobs = (*jobs, job)
     if len(jobs) < JOBS_TO_CLOSE or at < errors.until_us:
         by_node[node] = replace(errors, jobs=jobs)
@@ -42,7 +44,7 @@ def record_device_error(state: State, node: str, job: str, at: int) -> None:
         by_node[node] = DeviceErrors(jobs, errors.times + 1, at + closure)
 
 
-def on_pod_changed(state: State, pod: Pod, position: int, *, was_placed: bool, is_admitted: bool) -> None:
+def track_probe_pod(state: State, pod: Pod, position: int, *, was_placed: bool, is_admitted: bool) -> None:
     """Track the Pod that probes a closed node. `pod` may be gone; `was_placed` is its earlier state."""
     by_node = state.gpu.setbacks.device_errors
     is_placed = pod.key in state.pods and pod.node is not None and not pod.terminal
@@ -61,7 +63,7 @@ def on_pod_changed(state: State, pod: Pod, position: int, *, was_placed: bool, i
             by_node[node] = replace(errors, probe=errors.probe or pod.key)
 
 
-def on_node_changed(state: State, node: str, at: int, *, forgets: bool) -> None:
+def reopen_changed_node(state: State, node: str, at: int, *, forgets: bool) -> None:
     """Let one job try the node at once, since it may have been repaired. Forget a deleted node."""
     by_node = state.gpu.setbacks.device_errors
     if (errors := by_node.pop(node, None)) is not None and node in state.nodes:

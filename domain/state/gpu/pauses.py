@@ -5,12 +5,12 @@ from msgspec.structs import replace
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log import events as ev
 from ganger.domain.state.gpu.job_records import (
-    has_run_long_enough,
-    has_started,
+    has_entity_started,
+    has_run_for_ten_minutes,
     is_being_bound,
     job_subject_of_entity,
 )
-from ganger.domain.state.gpu.part import Pause
+from ganger.domain.state.gpu.policy_state import Pause
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -25,29 +25,29 @@ def exponential_backoff(length: int, times: int) -> int:
 def preemption_pause(state: State, entity: Entity) -> Pause | None:
     """The record of the evictions for `entity`, with the longest pause among the single Pods of its job."""
     preemptions = state.gpu.setbacks.preemptions
-    own = preemptions.get(entity.name)
+    pause = preemptions.get(entity.name)
     if (
-        own is None
+        pause is None
         and state.gpu.jobs
         and (record := state.gpu.jobs.get(job_subject_of_entity(state, entity)))
     ):
-        has_paid = has_run_long_enough(record.whole_us, state.at)
-        own = None if has_paid else record.pause  # its earlier Pods had evicted, and lost their nodes again
+        has_paid = has_run_for_ten_minutes(record.whole_us, state.at)
+        pause = None if has_paid else record.pause  # its earlier Pods had evicted, and lost their nodes again
     if not preemptions or (job := _single_pod_controller(state, entity)) is None:
-        return own
+        return pause
     of_job = (each for each in preemptions.values() if each.job == job)
     if (longest := max(of_job, key=lambda each: (each.until_us, each.refilled), default=None)) is None:
-        return own
-    own = own or Pause()
-    refilled = tuple(dict.fromkeys((*longest.refilled, *own.refilled)))
-    return replace(longest, victims=own.victims, refilled=refilled)
+        return pause
+    pause = pause or Pause()
+    refilled = tuple(dict.fromkeys((*longest.refilled, *pause.refilled)))
+    return replace(longest, victims=pause.victims, refilled=refilled)
 
 
 def _single_pod_controller(state: State, entity: Entity) -> str | None:
     return controller_of(state.pods[entity.key]) if entity.is_pod else None
 
 
-def apply_paused(state: State, pause: ev.Paused, _: int, __: int) -> None:
+def apply_pause_event(state: State, pause: ev.Paused, _: int, __: int) -> None:
     if (entity := state.queue.entities.get(pause.entity)) is None:
         raise CorruptLog(f"{pause.entity} cannot be paused: it is not in the queue")
     if state.policy is None:
@@ -71,7 +71,7 @@ def record_victim(state: State, evicted: ev.PodEvicted) -> None:
     preemptions[evicted.preemptor] = replace(before, victims=(*before.victims, evicted.pod))
 
 
-def on_victim_spared(state: State, key: str) -> None:
+def forget_spared_victim(state: State, key: str) -> None:
     """Forget the victim `key`: an eviction that was called off has cost nothing, so no pause follows."""
     preemptions = state.gpu.setbacks.preemptions
     for name, pause in list(preemptions.items()):
@@ -79,7 +79,7 @@ def on_victim_spared(state: State, key: str) -> None:
             preemptions[name] = replace(pause, victims=tuple(each for each in pause.victims if each != key))
 
 
-def on_pod_placed(state: State, pod: Pod, node: str) -> None:
+def record_refilled_node(state: State, pod: Pod, node: str) -> None:
     """Make a preemptor try its nominated `node` last, if another scheduler has put `pod` there."""
     preemptions = state.gpu.setbacks.preemptions
     if not preemptions or not state.schedules or pod.spec.scheduler in state.schedules:
@@ -90,9 +90,9 @@ def on_pod_placed(state: State, pod: Pod, node: str) -> None:
         preemptions[name] = replace(preemptions[name], refilled=(*others, node))
 
 
-def on_pod_bound(state: State, pod: Pod) -> None:
+def drop_pause_if_started(state: State, pod: Pod) -> None:
     """Drop the preemption record of a gang once it has its minimum, even if further members wait."""
-    if has_started(state, name := state.entity_name(pod)):
+    if has_entity_started(state, name := state.entity_name(pod)):
         state.gpu.setbacks.preemptions.pop(name, None)
 
 

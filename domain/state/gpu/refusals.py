@@ -12,7 +12,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.state.conditions import set_failed_binding_condition, was_binding_refused
 from ganger.domain.state.gpu import node_closures
 from ganger.domain.state.gpu.job_records import carried_over_wait, job_subject_of, job_subject_of_entity
-from ganger.domain.state.gpu.part import LONGEST_BACKOFF_US, NodeRefusal, namespace_of
+from ganger.domain.state.gpu.policy_state import LONGEST_BACKOFF_US, NodeRefusal, namespace_of_job
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import ChangeKind, Entity, LastOutcome
 from ganger.domain.state.state import State
@@ -29,7 +29,7 @@ def nodes_with_refused_binding(refusals: Iterable[NodeRefusal]) -> set[str]:
     return {each.node for each in refusals if each.reason == ev.BINDING_REFUSED}
 
 
-def may_refuse_any_binding(refusals: Iterable[NodeRefusal]) -> bool:
+def is_refused_on_several_nodes(refusals: Iterable[NodeRefusal]) -> bool:
     """Whether the API server has refused bindings to several nodes. Then it may refuse any node."""
     return len(nodes_with_refused_binding(refusals)) > 1
 
@@ -41,7 +41,7 @@ def apply_node_refused(state: State, refused: ev.NodeRefused, position: int, at:
     if state.policy is None:
         return
     setbacks, job = state.gpu.setbacks, job_subject_of(state, pod)
-    _drop_ended_jobs(state, at)
+    _drop_refusals_of_ended_jobs(state, at)
     before = setbacks.refusals.get(job, ())
     # 1. The job remembers the node. The Pods of one attempt count as one refusal.
     last = next((each for each in before if each.node == refused.node), None)
@@ -69,7 +69,7 @@ def _requeue_with_backoff(
     """Requeue with a second more backoff for each refusal on that node; on any, if the job is at fault."""
     is_at_fault = len(refusals) > _MAX_REFUSALS_BLAMED_ON_NODES
     if entity.verdict is LastOutcome.ERROR and not is_at_fault:  # the failed binding has reset its wait
-        newest = max(state.pending_of(entity), key=lambda pod: pod.created_us)
+        newest = max(state.pending_pods_of(entity), key=lambda pod: pod.created_us)
         entity.timestamp = min(entity.timestamp, newest.created_us - carried_over_wait(state, entity, newest))
     times = sum(each.times for each in refusals) if is_at_fault else refusals[-1].times
     entity.verdict, entity.changed = LastOutcome.ERROR, position
@@ -86,8 +86,10 @@ def _build_refusal(
     If other jobs of its namespace skip the node for the same reason, their time counts. Else each job of a
     long queue would find out for itself.
     """
-    namespace, root = namespace_of(job), state.group_of(job)
-    of_jobs = (some for name, some in state.gpu.setbacks.refusals.items() if namespace_of(name) == namespace)
+    namespace, root = namespace_of_job(job), state.group_of(job)
+    of_jobs = (
+        some for name, some in state.gpu.setbacks.refusals.items() if namespace_of_job(name) == namespace
+    )
     skips = (one for some in of_jobs for one in some if at < one.until_us and one.reason == refused.reason)
     earlier = [each.since_us for each in (last, *skips) if each is not None and each.node == refused.node]
     since = min(earlier, default=at)
@@ -110,26 +112,26 @@ def _was_placed_after(pod: Pod, refusal: NodeRefusal, at: int) -> bool:
     return placed > refusal.at_us
 
 
-def _drop_ended_jobs(state: State, at: int) -> None:
+def _drop_refusals_of_ended_jobs(state: State, at: int) -> None:
     refusals = state.gpu.setbacks.refusals
     if old := {job for job, found in refusals.items() if found[-1].at_us + _RETENTION_US < at}:
         for job in old - {job_subject_of(state, pod) for pod in state.pods.values() if not pod.terminal}:
             del refusals[job]
 
 
-def on_pod_changed(state: State, pod: Pod, *, is_admitted: bool) -> None:
+def drop_outdated_refusals(state: State, pod: Pod, *, is_admitted: bool) -> None:
     """Forget the refusal of a node that has admitted `pod`, and the refused bindings of a deleted `pod`."""
-    if found := state.gpu.setbacks.refusals.get(job := job_subject_of(state, pod)):
+    if refusals := state.gpu.setbacks.refusals.get(job := job_subject_of(state, pod)):
         left = (
             each
-            for each in found
+            for each in refusals
             if not (is_admitted and each.node == pod.node and _was_placed_after(pod, each, 0))
             and (pod.key in state.pods or (each.pod, each.reason) != (pod.key, ev.BINDING_REFUSED))
         )
         _store_refusals(state, job, tuple(left))
 
 
-def on_node_changed(state: State, node: str, position: int, at: int, *, forgets: bool) -> None:
+def stop_skipping_node(state: State, node: str, position: int, at: int, *, forgets: bool) -> None:
     """Stop skipping `node`, which may have been repaired. With `forgets`, stop trying it last too."""
     refusals = state.gpu.setbacks.refusals
     jobs = dict.fromkeys(job for job, found in refusals.items() if any(each.node == node for each in found))

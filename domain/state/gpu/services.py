@@ -16,7 +16,7 @@ from ganger.domain.state.wanted_pods import still_wanted_vacancies
 _KINDS: Final = frozenset({"Deployment.apps", "ReplicaSet.apps", "StatefulSet.apps"})
 
 
-def replicas_of(state: State, service: str) -> tuple[set[str], set[str]]:
+def bound_and_pending_replicas(state: State, service: str) -> tuple[set[str], set[str]]:
     """The keys of the bound Pods of `service`, and of its pending Pods. Terminating Pods are left out."""
     if state.gpu.replicas is None:
         state.gpu.replicas = {}
@@ -40,11 +40,11 @@ def index_replica(state: State, key: str, former_service: str | None) -> None:
         (pending if pod.node is None else bound).add(key)
 
 
-def on_replica_lost(state: State, service: str, vacancy: Vacancy, at: int) -> None:
+def add_replica_vacancy(state: State, service: str, vacancy: Vacancy, at: int) -> None:
     _store_lost_replicas(state, service, [*state.gpu.lost_replicas.get(service, ()), vacancy], at)
 
 
-def on_replica_bound(state: State, service: str, pod: Pod, at: int) -> None:
+def fill_replica_vacancy(state: State, service: str, pod: Pod, at: int) -> None:
     """Let `pod` fill a vacancy on its own node, if there is one."""
     lost = list(state.gpu.lost_replicas.get(service, ()))
     if filled := next((each for each in lost if each.node == pod.node), None):
@@ -52,7 +52,7 @@ def on_replica_bound(state: State, service: str, pod: Pod, at: int) -> None:
     _store_lost_replicas(state, service, lost, at)
 
 
-def on_service_changed(state: State, changed: ev.ObjectObserved | ev.ObjectGone, at: int) -> None:
+def refresh_service_vacancies(state: State, changed: ev.ObjectObserved | ev.ObjectGone, at: int) -> None:
     if changed.kind in _KINDS:
         service = f"{changed.kind.partition('.')[0]}/{changed.key}"
         _store_lost_replicas(state, service, list(state.gpu.lost_replicas.get(service, ())), at)
@@ -64,6 +64,6 @@ def _store_lost_replicas(state: State, service: str, lost: list[Vacancy], at: in
     keep_us = state.policy and state.policy.hold_for_lost_member_us
     recent = [each for each in lost if keep_us and at < (each.since_us or 0) + keep_us]
     if recent:
-        bound: dict[str | None, int] = {service: len(replicas_of(state, service)[0])}
+        bound: dict[str | None, int] = {service: len(bound_and_pending_replicas(state, service)[0])}
         if wanted := still_wanted_vacancies(state.read_objects, recent, bound, if_unknown=False):
             state.gpu.lost_replicas[service] = tuple(wanted)

@@ -78,8 +78,7 @@ def apply_pod_stuck(state: State, stuck: PodStuck, position: int, at: int) -> No
             setbacks.preemptions.pop(entity.name, None)
 
 
-def drop_stopped_pods(state: State) -> None:
-    """Forget the stuck Pods that have stopped after all."""
+def unmark_stopped_pods(state: State) -> None:
     stuck = state.gpu.setbacks.stuck
     for key in stuck.keys() - state.gpu.terminating:
         del stuck[key]

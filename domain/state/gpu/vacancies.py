@@ -17,10 +17,15 @@ from msgspec.structs import replace
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.log import events as ev
 from ganger.domain.state.gpu import services
-from ganger.domain.state.gpu.job_records import backoff_of, is_being_bound, is_victim, return_window_end
+from ganger.domain.state.gpu.job_records import (
+    is_being_bound,
+    is_preemption_victim,
+    job_controller_backoff_us,
+    return_window_end,
+)
 from ganger.domain.state.objects import Pod, Vacancies, Vacancy
 from ganger.domain.state.state import State
-from ganger.domain.state.wanted_pods import controller_of, operator_job_of, will_replace
+from ganger.domain.state.wanted_pods import controller_of, operator_job_of, will_replace_lost_pod
 
 
 class _BoundMember(NamedTuple):
@@ -50,14 +55,18 @@ def reduce_with_vacancies(
         # it was preempted, or its binding has failed.
         if service and was and not now:
             is_ours = was.pod.spec.scheduler in (state.schedules or state.config.scheduler_names)
-            if is_ours and not is_victim(pod or was.pod) and not isinstance(payload, ev.BindingFailed):
-                services.on_replica_lost(
-                    state, service, vacancy_of(state, was.pod, was.shape, was.node, at), at
+            if (
+                is_ours
+                and not is_preemption_victim(pod or was.pod)
+                and not isinstance(payload, ev.BindingFailed)
+            ):
+                services.add_replica_vacancy(
+                    state, service, build_vacancy(state, was.pod, was.shape, was.node, at), at
                 )
         elif now and not was:
-            services.on_replica_bound(state, str(now.pod.service), now.pod, at)
+            services.fill_replica_vacancy(state, str(now.pod.service), now.pod, at)
     elif isinstance(payload, ev.ObjectObserved | ev.ObjectGone):
-        services.on_service_changed(state, payload, at)
+        services.refresh_service_vacancies(state, payload, at)
         if isinstance(payload, ev.ObjectGone):  # a later job of the same name has lost nothing
             _drop_expired_vacancies(state, at)
 
@@ -70,7 +79,10 @@ def _reduce_with_gang_vacancies(
     if not group:
         reduce(state, payload, position, at)
         if isinstance(payload, _GROUP_EVENTS):
-            for name in (*state.gpu.vacancies, state.forest.entity_name(payload.key, ev.kind_of(payload))):
+            for name in (
+                *state.gpu.vacancies,
+                state.forest.root_entity_name(payload.key, ev.kind_of(payload)),
+            ):
                 _store_vacancies(state, name, at)
         return
     # 2. Apply the event, and look at the member before and after it.
@@ -81,7 +93,7 @@ def _reduce_with_gang_vacancies(
     if was is None and now is None:
         return
     # 3. The member has left its node, has got a node, or is being deleted. Or its binding is confirmed.
-    name = state.forest.entity_name(group)
+    name = state.forest.root_entity_name(group)
     vacancies = state.gpu.vacancies.get(name, _NO_VACANCIES)
     if isinstance(payload, ev.BindingFailed):
         assert was is not None
@@ -94,8 +106,8 @@ def _reduce_with_gang_vacancies(
             vacancies = replace(vacancies, before_binding=vacancies.before_binding or vacancies.expected)
         vacancies = _vacancies_after_joining(state, vacancies, group, now, at)
     elif now.is_leaving and not was.is_leaving:  # its successor can be bound before it has ended
-        vacancy = vacancy_of(state, now.pod, now.shape, now.node, None)
-        if vacancy.is_preempted and not will_replace(state.read_objects, vacancy):
+        vacancy = build_vacancy(state, now.pod, now.shape, now.node, None)
+        if vacancy.is_preempted and not will_replace_lost_pod(state.read_objects, vacancy):
             return
         vacancies = replace(vacancies, expected=(*vacancies.expected, vacancy))
     elif was.is_leaving and not now.is_leaving:  # its eviction was called off
@@ -115,9 +127,9 @@ def _group_and_pod_keys(state: State, payload: ev.Payload) -> tuple[str | None, 
         case ev.PodAdded():
             return payload.group, payload.key
         case ev.PodUpdated() | ev.PodDeleted():
-            return payload.group or _group_awaiting_end_of(state, payload.key), payload.key
+            return payload.group or _group_of_terminating_pod(state, payload.key), payload.key
         case ev.PodStuck():
-            return payload.group or _group_awaiting_end_of(state, payload.pod), payload.pod
+            return payload.group or _group_of_terminating_pod(state, payload.pod), payload.pod
         case ev.PodBound() | ev.PodAssumed() | ev.PodPlaced() | ev.BindingFailed():
             return payload.group, payload.pod
         case ev.PodEvicted(released=False):
@@ -142,9 +154,9 @@ def refresh_all_vacancies(state: State, at: int) -> None:
         return
     succeeded = Counter(pod.group for pod in state.pods.values() if pod.phase == "Succeeded")
     for name in sorted(
-        {state.forest.entity_name(group) for group in state.members} - state.gpu.vacancies.keys()
+        {state.forest.root_entity_name(group) for group in state.members} - state.gpu.vacancies.keys()
     ):
-        leaves = state.leaves_of(*name.split("/", 1))
+        leaves = state.leaf_group_keys(*name.split("/", 1))
         _store_vacancies(
             state,
             name,
@@ -168,7 +180,7 @@ _GROUP_EVENTS = (
 )
 
 
-def _group_awaiting_end_of(state: State, key: str) -> str:
+def _group_of_terminating_pod(state: State, key: str) -> str:
     """The group whose vacancy waits for the terminating Pod `key` to end; empty if there is no such group.
 
     The event may not name that group, since the Pod leaves it when its successor is pending.
@@ -186,84 +198,91 @@ def _as_bound_member(state: State, pod: Pod | None) -> _BoundMember | None:
     return _BoundMember(pod, pod.node, pod.deletion is not None, state.shape_of(pod))
 
 
-def vacancy_of(state: State, member: Pod, shape: PodShape, node: str, since: int | None) -> Vacancy:
+def build_vacancy(state: State, member: Pod, shape: PodShape, node: str, since: int | None) -> Vacancy:
     """Build the vacancy for `member`. An operator's Job is no controller: the operator recreates it."""
-    shape, owner = _without_pod_rules(shape), operator_job_of(state.read_objects, member)
+    shape, owner = _without_inter_pod_rules(shape), operator_job_of(state.read_objects, member)
     controller = member.service if owner else controller_of(member)
     group, priority = member.group or "", member.spec.priority
-    return Vacancy(group, member.key, node, shape, since, controller, priority, is_victim(member), owner)
+    return Vacancy(
+        group, member.key, node, shape, since, controller, priority, is_preemption_victim(member), owner
+    )
 
 
-def _without_pod_rules(shape: PodShape) -> PodShape:
+def _without_inter_pod_rules(shape: PodShape) -> PodShape:
     return replace(shape, peer=None, spread=())
 
 
 def _vacancies_after_failed_binding(
-    state: State, name: str, found: Vacancies, was: _BoundMember, at: int
+    state: State, name: str, vacancies: Vacancies, was: _BoundMember, at: int
 ) -> Vacancies:
-    """Update `found` for a member that is pending again. If none was bound, nothing more is lost."""
+    """Update `vacancies` for a member that is pending again. If none was bound, nothing more is lost."""
     root = state.group_of(name)
     if root is None or not state.has_bound_pods(root):
-        return Vacancies(found.before_binding)
+        return Vacancies(vacancies.before_binding)
     if state.has_minimum(root) and not is_being_bound(state, name):  # it was a spare member
-        return replace(found, expected=found.before_binding or found.expected, before_binding=())
+        return replace(vacancies, expected=vacancies.before_binding or vacancies.expected, before_binding=())
     # A repeated refusal keeps the capacity no longer than the first.
-    since = at if found.short_us is None else found.short_us
-    return replace(found, expected=(*found.expected, vacancy_of(state, was.pod, was.shape, was.node, since)))
+    since = at if vacancies.short_us is None else vacancies.short_us
+    return replace(
+        vacancies, expected=(*vacancies.expected, build_vacancy(state, was.pod, was.shape, was.node, since))
+    )
 
 
 def _vacancies_after_leaving(
-    state: State, found: Vacancies, group: str, pod: Pod, was: _BoundMember, at: int
+    state: State, before: Vacancies, group: str, pod: Pod, was: _BoundMember, at: int
 ) -> Vacancies:
-    """Return `found`, updated for a `pod` that has ended, is gone or is stuck."""
+    """Return `before`, updated for a `pod` that has ended, is gone or is stuck."""
     if was.is_leaving:  # any vacancy for it was recorded when its deletion began, and gets its time now
-        own = [each for each in found.expected if each.pod == pod.key and each.since_us is None]
-        if own and own[0].is_preempted and _has_running_member(state, group):  # the gang goes on without it
-            return replace(found, expected=tuple(each for each in found.expected if each not in own))
+        of_pod = [each for each in before.expected if each.pod == pod.key and each.since_us is None]
+        # The gang goes on without it.
+        if of_pod and of_pod[0].is_preempted and _has_running_member(state, group):
+            return replace(before, expected=tuple(each for each in before.expected if each not in of_pod))
         expected = (
-            replace(each, since_us=at, is_preempted=is_victim(pod)) if each in own else each
-            for each in found.expected
+            replace(each, since_us=at, is_preempted=is_preemption_victim(pod)) if each in of_pod else each
+            for each in before.expected
         )
-        return replace(found, expected=tuple(expected))
+        return replace(before, expected=tuple(expected))
     if pod.phase == "Succeeded":
         return replace(
-            found, succeeded=_sorted_positive_counts(Counter(dict(found.succeeded)) + Counter([group]))
+            before, succeeded=_sorted_positive_counts(Counter(dict(before.succeeded)) + Counter([group]))
         )
-    return replace(found, expected=(*found.expected, vacancy_of(state, pod, was.shape, was.node, at)))
+    return replace(before, expected=(*before.expected, build_vacancy(state, pod, was.shape, was.node, at)))
 
 
 def _has_running_member(state: State, group: str) -> bool:
-    root = state.group_of(state.forest.entity_name(group))
-    return root is not None and not all(pod.deletion for pod in state.bound_below(root.kind, root.key))
+    root = state.group_of(state.forest.root_entity_name(group))
+    return root is not None and not all(pod.deletion for pod in state.bound_pods_below(root.kind, root.key))
 
 
 def _vacancies_after_joining(
-    state: State, found: Vacancies, group: str, member: _BoundMember, at: int
+    state: State, before: Vacancies, group: str, member: _BoundMember, at: int
 ) -> Vacancies:
-    """Return `found`, updated for a `member` that has got its node."""
-    pod, expected = member.pod, list(found.expected)
+    """Return `before`, updated for a `member` that has got its node."""
+    pod, expected = member.pod, list(before.expected)
     # 1. A leader and its followers replace lost members, first those in the leader's topology domain.
     if followers := follower_vacancies(state, pod, member.node, at):
         lost = [each for each in expected if each.group == group and each.node is not None]
         lost.sort(key=lambda each: not _is_in_domain_of(state, followers[0], each.node))
         for each in lost[: 1 + len(followers)]:  # the leader's Job or group begins anew
             expected.remove(each)
-        return replace(found, expected=(*expected, *followers))
+        return replace(before, expected=(*expected, *followers))
     # 2. Any other member fills a vacancy of its group. It prefers equal requests, and then its own node.
-    own = [each for each in reversed(expected) if each.group == group]
-    own = [each for each in own if each.node is not None or _is_in_domain_of(state, each, member.node)]
-    if own:
+    fillable = [each for each in reversed(expected) if each.group == group]
+    fillable = [
+        each for each in fillable if each.node is not None or _is_in_domain_of(state, each, member.node)
+    ]
+    if fillable:
         requests = member.shape.requests
         expected.remove(
-            min(own, key=lambda each: (each.shape.requests != requests, each.node != member.node))
+            min(fillable, key=lambda each: (each.shape.requests != requests, each.node != member.node))
         )
-        return replace(found, expected=tuple(expected))
+        return replace(before, expected=tuple(expected))
     # 3. Without a vacancy, it takes the place of a member that has succeeded.
-    if found.succeeded:
+    if before.succeeded:
         return replace(
-            found, succeeded=_sorted_positive_counts(Counter(dict(found.succeeded)) - Counter([group]))
+            before, succeeded=_sorted_positive_counts(Counter(dict(before.succeeded)) - Counter([group]))
         )
-    return found
+    return before
 
 
 def _is_in_domain_of(state: State, follower: Vacancy, node: str | None) -> bool:
@@ -275,14 +294,14 @@ def _is_in_domain_of(state: State, follower: Vacancy, node: str | None) -> bool:
 def follower_vacancies(state: State, pod: Pod, node: str, at: int) -> list[Vacancy]:
     """The followers that an operator creates once `pod` has `node`, for the topology domain of that node."""
     own = state.groups.get(group := pod.group or "")
-    found = None if own is None else own.followers_of(pod)
-    if found is None or node not in state.nodes:
+    followers = None if own is None else own.followers_of(pod)
+    if followers is None or node not in state.nodes:
         return []
-    shape = _without_pod_rules((found.spec or pod.spec).shape)
-    if (domain := state.nodes.facts(node).labels.get(found.topology_key or "")) is not None:
-        selector = {**dict(shape.node_selector), str(found.topology_key): domain}
+    shape = _without_inter_pod_rules((followers.spec or pod.spec).shape)
+    if (domain := state.nodes.facts(node).labels.get(followers.topology_key or "")) is not None:
+        selector = {**dict(shape.node_selector), str(followers.topology_key): domain}
         shape = replace(shape, node_selector=tuple(sorted(selector.items())))
-    return [Vacancy(group, pod.key, None, shape, at)] * found.count
+    return [Vacancy(group, pod.key, None, shape, at)] * followers.count
 
 
 def _sorted_positive_counts(counts: Counter[str]) -> tuple[tuple[str, int], ...]:
@@ -290,40 +309,41 @@ def _sorted_positive_counts(counts: Counter[str]) -> tuple[tuple[str, int], ...]
 
 
 def _store_vacancies(
-    state: State, name: str, at: int, found: Vacancies | None = None, *, is_certain: bool = True
+    state: State, name: str, at: int, updated: Vacancies | None = None, *, is_certain: bool = True
 ) -> None:
-    """Store `found`, or else its present vacancies, for the gang `name`, and since when it lacks its minimum.
+    """Store `updated`, or else its present vacancies, for the gang `name`, and since when it lacks its
+    minimum.
 
     A Pod that is only assumed may still lose its node. Then `is_certain` is false, and `short_us` stays.
     """
     before, root = state.gpu.vacancies.pop(name, _NO_VACANCIES), state.group_of(name)
     if root is not None and (root.parent is not None or root.policy != "gang"):
         return
-    found = before if found is None else found
+    updated = before if updated is None else updated
     if root is None or not state.has_bound_pods(root):
-        found = Vacancies(
-            tuple(each for each in found.expected if _is_replacement_expected(state, name, each, at))
+        updated = Vacancies(
+            tuple(each for each in updated.expected if _is_replacement_expected(state, name, each, at))
         )
     elif is_certain:
-        more = dict(found.succeeded)
+        more = dict(updated.succeeded)
         if state.gpu.setbacks.stuck:
             more |= {group: more.get(group, 0) - count for group, count in count_stuck_members(state).items()}
         is_short = not state.has_minimum(root, more)
-        since = at if found.short_us is None else found.short_us
-        found = replace(found, short_us=since if is_short else None)
-    if found != _NO_VACANCIES:
-        state.gpu.vacancies[name] = found
+        since = at if updated.short_us is None else updated.short_us
+        updated = replace(updated, short_us=since if is_short else None)
+    if updated != _NO_VACANCIES:
+        state.gpu.vacancies[name] = updated
 
 
 def _is_replacement_expected(state: State, name: str, lost: Vacancy, at: int) -> bool:
     """Whether the gang `name`, which has no Pods on nodes, still expects a replacement for `lost`."""
     keep_us, record = state.policy and state.policy.hold_for_lost_member_us, state.gpu.jobs.get(name)
-    if not keep_us or lost.node is None or not will_replace(state.read_objects, lost):
+    if not keep_us or lost.node is None or not will_replace_lost_pod(state.read_objects, lost):
         return False
     if lost.since_us is None:
         return lost.pod in state.gpu.terminating
     if record is not None and (end := return_window_end(record)) is not None and lost.since_us < end:
-        return at < end + backoff_of(record) + keep_us
+        return at < end + job_controller_backoff_us(record) + keep_us
     return not lost.is_preempted and at < lost.since_us + keep_us
 
 

@@ -29,7 +29,10 @@ def set_gate_and_order(state: State, entity: Entity, gate: QueueGate | None, gpu
 
 
 def backdate_wait_start(state: State, entity: Entity, root: Group | None, newest: Pod) -> None:
-    """Set the times of `entity`. Of its pending Pods, `newest` came into the log last."""
+    """Move the start of the wait of `entity` back to the earliest time that the cluster shows.
+
+    Of its pending Pods, `newest` came into the log last.
+    """
     wait = newest.wait
     entity.admitted_us = None
     if state.policy is None or entity.gate is not None:
@@ -52,7 +55,7 @@ def backdate_wait_start(state: State, entity: Entity, root: Group | None, newest
 
 def _gang_ready_time(state: State, entity: Entity, root: Group) -> int:
     """Return when the gang first had its object, its minimum, a pending Pod, and no gates."""
-    pods = list(state.pending_of(entity))
+    pods = list(state.pending_pods_of(entity))
     times = [
         min(map(_pod_wait_start, pods)),
         *(pod.wait.since for pod in pods if pod.wait and pod.wait.ungated),

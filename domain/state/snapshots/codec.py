@@ -5,12 +5,12 @@ import msgspec
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.log.events import ClusterObserved, SchedulerConfigured
-from ganger.domain.state.asks import asks_of
+from ganger.domain.state.asks import refused_request_of
 from ganger.domain.state.budgets import DisruptionBudget
 from ganger.domain.state.claims.claim_index import ClaimIndex
-from ganger.domain.state.gpu.part import HeldNodes, JobRecord, Setbacks
+from ganger.domain.state.gpu.policy_state import HeldNodes, JobRecord, Setbacks
 from ganger.domain.state.objects import (
-    Absence,
+    NodeAbsence,
     NodeRecord,
     PriorityClassFacts,
     SchedulingSpec,
@@ -62,7 +62,7 @@ class _EncodedState(msgspec.Struct, array_like=True, kw_only=True):
     namespaces: dict[str, dict[str, str]]
     entities: list[Entity]
     last_changes: list[int]
-    absent: dict[str, Absence] = {}
+    absent: dict[str, NodeAbsence] = {}
     observed: ClusterObserved | None = None
     specs: SpecColumns | None = None
     """The values of `pods.specs`. Up to version 9 they are in that column."""
@@ -93,7 +93,7 @@ def encode_state(state: State) -> bytes:
     return _encode(image)
 
 
-def encoded_parts(state: State) -> dict[str, object]:
+def snapshot_parts_by_name(state: State) -> dict[str, object]:
     """Return the parts that `encode_state` encodes, by name, with records by key and not in columns."""
     image = _to_encoded_state(state)
     return msgspec.structs.asdict(image) | {
@@ -134,7 +134,8 @@ def _to_encoded_state(state: State) -> _EncodedState:
         kept={
             kind: list(objects.values())
             for kind, objects in sorted(state.other_objects.items())
-            if objects or state.claim_objects(kind) is not None  # see `unread_claims.never_read_kinds`
+            # See `unread_claims.never_read_kinds`.
+            if objects or state.volume_or_device_store(kind) is not None
         },
         budgets=[state.budgets[key] for key in sorted(state.budgets)],
         namespaces=dict(sorted(state.nodes.pods_on_nodes.namespaces.items())),
@@ -197,7 +198,7 @@ def _decode_and_rebuild(
     }
     state.other_objects = {kind: {kept.key: kept for kept in objects} for kind, objects in image.kept.items()}
     if claims is None:
-        _load_claim_objects(state)
+        _load_volumes_and_devices(state)
     else:
         state.claims = claims
     state.load_pods(pods, image.pods)
@@ -205,13 +206,15 @@ def _decode_and_rebuild(
     state.budgets = {budget.key: budget for budget in image.budgets}
     state.queue.last_changes[: len(image.last_changes)] = image.last_changes
     for entity in image.entities:
-        state.queue.put(entity, asks_of(state, entity) if entity.verdict is not LastOutcome.UNTRIED else None)
+        state.queue.put(
+            entity, refused_request_of(state, entity) if entity.verdict is not LastOutcome.UNTRIED else None
+        )
     return state
 
 
-def _load_claim_objects(state: State) -> None:
+def _load_volumes_and_devices(state: State) -> None:
     for kind, objects in state.other_objects.items():
-        if (facts := state.claim_objects(kind)) is not None:
+        if (facts := state.volume_or_device_store(kind)) is not None:
             for kept in objects.values():
                 try:
                     facts.put(kind, kept.key, kept.current_manifest())

@@ -5,13 +5,13 @@ each field of each Pod would have to be parsed and allocated. But most fields ha
 Pods of one job share their spec, their group, their times and their conditions. So there are three types of
 column, by what a field is like:
 
-- `Distinct`: each different value once, then a 32-bit index into these for each record. Values are decoded
-  once, and numpy does the rest. Equal values are one object after reading, which saves memory, too.
-- `Numbers`: 64 bits for each record, for positions, which all differ.
-- `Uids`: 16 bytes for each record.
+- `DictionaryColumn`: each different value once, then a 32-bit index into these for each record. Values are
+  decoded once, and numpy does the rest. Equal values are one object after reading, which saves memory, too.
+- `IntegerColumn`: 64 bits for each record, for positions, which all differ.
+- `UidColumn`: 16 bytes for each record.
 
-Row `i` of every column belongs to record `i`. Equal lists of records give equal bytes, since a `Distinct`
-numbers its values in the order in which they first appear.
+Row `i` of every column belongs to record `i`. Equal lists of records give equal bytes, since a
+`DictionaryColumn` numbers its values in the order in which they first appear.
 
 The indexes also say which Pods are alike. `group_rows_by` and `count_combinations` use them to count Pods by
 group and by node without a look at any Pod (`State.load_pods`).
@@ -36,10 +36,10 @@ from ganger.domain.state.objects import (
     Group,
     GroupClaims,
     Pod,
-    Rack,
     RarePodFields,
     SchedulingSpec,
     StatusCondition,
+    TopologyDomainRequest,
 )
 
 T = TypeVar("T")
@@ -50,21 +50,20 @@ _NO_UID: Final = bytes(16)
 _UID: Final = np.dtype((np.void, len(_NO_UID)))
 
 
-class Distinct(msgspec.Struct, Generic[T], array_like=True, gc=False):
+class DictionaryColumn(msgspec.Struct, Generic[T], array_like=True, gc=False):
     """A column with few different values: `packed` has for each record the index of its value in `values`."""
 
     values: list[T]
     packed: bytes
 
     @classmethod
-    def of(cls, column: Iterable[T]) -> "Distinct[T]":
+    def of(cls, column: Iterable[T]) -> "DictionaryColumn[T]":
         numbers: defaultdict[T, int] = defaultdict(count().__next__)
         which = np.fromiter(map(numbers.__getitem__, column), dtype=_INDEX)
         return cls(list(numbers), which.tobytes())
 
     @property
     def value_indexes(self) -> NDArray[np.int32]:
-        """The index in `values` of each record's value."""
         return np.frombuffer(self.packed, dtype=_INDEX)
 
     def mask_where(self, predicate: Callable[[T], bool]) -> NDArray[np.bool_]:
@@ -76,32 +75,32 @@ class Distinct(msgspec.Struct, Generic[T], array_like=True, gc=False):
 
         Raises ValueError if an index is out of range.
         """
-        known = self.values if shared is None else [shared.get(value, value) for value in self.values]
+        interned = self.values if shared is None else [shared.get(value, value) for value in self.values]
         which = self.value_indexes
-        if len(known) <= 1 and not self.packed.strip(b"\0"):  # one value, or no record at all
-            return known * len(which)
-        if not 0 <= which.min() <= which.max() < len(known):
+        if len(interned) <= 1 and not self.packed.strip(b"\0"):  # one value, or no record at all
+            return interned * len(which)
+        if not 0 <= which.min() <= which.max() < len(interned):
             raise ValueError("a column refers to values that it does not have")
-        values = np.fromiter(known, dtype=object, count=len(known))
+        values = np.fromiter(interned, dtype=object, count=len(interned))
         found: list[T] = values[which].tolist()
         return found
 
 
-class Numbers(msgspec.Struct, array_like=True, gc=False):
+class IntegerColumn(msgspec.Struct, array_like=True, gc=False):
     """A column of 64-bit integers, of which few are equal."""
 
     packed: bytes
 
     @classmethod
-    def of(cls, column: Sequence[int]) -> "Numbers":
+    def of(cls, column: Sequence[int]) -> "IntegerColumn":
         return cls(np.fromiter(column, dtype=_NUMBER, count=len(column)).tobytes())
 
     def read(self) -> list[int]:
         numbers: list[int] = np.frombuffer(self.packed, dtype=_NUMBER).tolist()
         return numbers
 
-    def read_sharing_with(self, other: "Numbers", read: list[int]) -> list[int]:
-        """As `read`, but a number that is equal to that of `other` is the same object as in its list `read`.
+    def read_sharing_with(self, other: "IntegerColumn", read: list[int]) -> list[int]:
+        """Decode the column, reusing the int objects in `read` where `other` has the same number.
 
         Most Pods have not changed since they were created, so that three of their positions are one number.
         """
@@ -111,14 +110,14 @@ class Numbers(msgspec.Struct, array_like=True, gc=False):
         return [number if number == own else own for number, own in pairs]
 
 
-class Uids(msgspec.Struct, array_like=True, gc=False):
+class UidColumn(msgspec.Struct, array_like=True, gc=False):
     """A column of uids: 16 bytes each. One that is no UUID is in `texts`, by row, with zeros in `packed`."""
 
     packed: bytes
     texts: dict[int, str]
 
     @classmethod
-    def of(cls, column: Sequence[PackedUid]) -> "Uids":
+    def of(cls, column: Sequence[PackedUid]) -> "UidColumn":
         texts = {record: uid for record, uid in enumerate(column) if isinstance(uid, str)}
         return cls(b"".join(_NO_UID if isinstance(uid, str) else uid for uid in column), texts)
 
@@ -133,22 +132,22 @@ class Uids(msgspec.Struct, array_like=True, gc=False):
 
 
 class SpecColumns(msgspec.Struct, array_like=True, gc=False):
-    """Different specs. Those of an Indexed Job or a StatefulSet differ in a label, so labels stand apart.
+    """The distinct Pod specs of a snapshot, with labels apart: Pods of an Indexed Job differ in one.
 
     `labels` has those of all specs in a row, and `label_counts` says how many each spec has.
     """
 
-    unlabeled: Distinct[SchedulingSpec]
-    labels: Distinct[tuple[str, str]]
-    label_counts: Distinct[int]
+    unlabeled: DictionaryColumn[SchedulingSpec]
+    labels: DictionaryColumn[tuple[str, str]]
+    label_counts: DictionaryColumn[int]
 
     @classmethod
     def of(cls, specs: Sequence[SchedulingSpec]) -> "SpecColumns":
         labels = [spec.peer.labels for spec in specs]
         return cls(
-            Distinct.of(_spec_with_labels(spec, ()) for spec in specs),
-            Distinct.of(chain.from_iterable(labels)),
-            Distinct.of(map(len, labels)),
+            DictionaryColumn.of(_spec_with_labels(spec, ()) for spec in specs),
+            DictionaryColumn.of(chain.from_iterable(labels)),
+            DictionaryColumn.of(map(len, labels)),
         )
 
     def read(self, shared: Callable[[SchedulingSpec], SchedulingSpec]) -> list[SchedulingSpec]:
@@ -166,44 +165,42 @@ def _spec_with_labels(spec: SchedulingSpec, labels: tuple[tuple[str, str], ...])
 
 
 class PodColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
-    """Pods: a column for each field of Pod."""
-
     keys: list[str]
-    uids: Uids
-    specs: Distinct[SchedulingSpec]
-    groups: Distinct[str | None]
-    nodes: Distinct[str | None]
-    phases: Distinct[str]
-    arrivals: Numbers
-    manifests: Numbers
-    revisions: Numbers
-    created: Distinct[int]
-    queued: Distinct[int]
-    started: Distinct[int | None]
-    attempts: Distinct[int]
-    generations: Distinct[int]
-    conditions: Distinct[StatusCondition | None]
-    exceptions: Distinct[RarePodFields]
+    uids: UidColumn
+    specs: DictionaryColumn[SchedulingSpec]
+    groups: DictionaryColumn[str | None]
+    nodes: DictionaryColumn[str | None]
+    phases: DictionaryColumn[str]
+    arrivals: IntegerColumn
+    manifests: IntegerColumn
+    revisions: IntegerColumn
+    created: DictionaryColumn[int]
+    queued: DictionaryColumn[int]
+    started: DictionaryColumn[int | None]
+    attempts: DictionaryColumn[int]
+    generations: DictionaryColumn[int]
+    conditions: DictionaryColumn[StatusCondition | None]
+    exceptions: DictionaryColumn[RarePodFields]
 
     @classmethod
     def of(cls, pods: Sequence[Pod]) -> "PodColumns":
         return cls(
             keys=[pod.key for pod in pods],
-            uids=Uids.of([pod.kept_uid for pod in pods]),
-            specs=Distinct.of([pod.spec for pod in pods]),
-            groups=Distinct.of([pod.group for pod in pods]),
-            nodes=Distinct.of([pod.node for pod in pods]),
-            phases=Distinct.of([pod.phase for pod in pods]),
-            arrivals=Numbers.of([pod.arrival for pod in pods]),
-            manifests=Numbers.of([pod.manifest for pod in pods]),
-            revisions=Numbers.of([pod.revision for pod in pods]),
-            created=Distinct.of([pod.created_us for pod in pods]),
-            queued=Distinct.of([pod.queued_us for pod in pods]),
-            started=Distinct.of([pod.started_us for pod in pods]),
-            attempts=Distinct.of([pod.attempts for pod in pods]),
-            generations=Distinct.of([pod.generation for pod in pods]),
-            conditions=Distinct.of([pod.condition for pod in pods]),
-            exceptions=Distinct.of([pod.exceptions for pod in pods]),
+            uids=UidColumn.of([pod.kept_uid for pod in pods]),
+            specs=DictionaryColumn.of([pod.spec for pod in pods]),
+            groups=DictionaryColumn.of([pod.group for pod in pods]),
+            nodes=DictionaryColumn.of([pod.node for pod in pods]),
+            phases=DictionaryColumn.of([pod.phase for pod in pods]),
+            arrivals=IntegerColumn.of([pod.arrival for pod in pods]),
+            manifests=IntegerColumn.of([pod.manifest for pod in pods]),
+            revisions=IntegerColumn.of([pod.revision for pod in pods]),
+            created=DictionaryColumn.of([pod.created_us for pod in pods]),
+            queued=DictionaryColumn.of([pod.queued_us for pod in pods]),
+            started=DictionaryColumn.of([pod.started_us for pod in pods]),
+            attempts=DictionaryColumn.of([pod.attempts for pod in pods]),
+            generations=DictionaryColumn.of([pod.generation for pod in pods]),
+            conditions=DictionaryColumn.of([pod.condition for pod in pods]),
+            exceptions=DictionaryColumn.of([pod.exceptions for pod in pods]),
         )
 
     def read(self, keys: Mapping[str | None, str]) -> list[Pod]:
@@ -231,59 +228,57 @@ class PodColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
 
 
 class GroupColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
-    """Groups: a column for each field of Group."""
-
     keys: list[str]
-    uids: Uids
-    policies: Distinct[str]
-    min_counts: Distinct[int]
-    priorities: Distinct[int]
-    preemption_policies: Distinct[str]
-    parents: Distinct[str | None]
-    topology_keys: Distinct[str | None]
-    arrivals: Numbers
-    manifests: Numbers
-    revisions: Numbers
-    created: Distinct[int]
-    deletions: Distinct[Deletion | None]
-    conditions: Distinct[StatusCondition | None]
-    disrupted_whole: Distinct[bool]
-    disruptions: Distinct[StatusCondition | None]
-    kinds: Distinct[str]
-    origins: Distinct[bool | AlphaOrigin] | None = None
+    uids: UidColumn
+    policies: DictionaryColumn[str]
+    min_counts: DictionaryColumn[int]
+    priorities: DictionaryColumn[int]
+    preemption_policies: DictionaryColumn[str]
+    parents: DictionaryColumn[str | None]
+    topology_keys: DictionaryColumn[str | None]
+    arrivals: IntegerColumn
+    manifests: IntegerColumn
+    revisions: IntegerColumn
+    created: DictionaryColumn[int]
+    deletions: DictionaryColumn[Deletion | None]
+    conditions: DictionaryColumn[StatusCondition | None]
+    disrupted_whole: DictionaryColumn[bool]
+    disruptions: DictionaryColumn[StatusCondition | None]
+    kinds: DictionaryColumn[str]
+    origins: DictionaryColumn[bool | AlphaOrigin] | None = None
     """`alpha` where a group has that, else `foreign`. None in snapshots that know neither."""
-    claims: Distinct[GroupClaims] | None = None
-    refusals: Distinct[str] | None = None
-    followers: Distinct[tuple[Followers, ...]] | None = None
-    preferences: Distinct[Rack | None] | None = None
-    task_minimums: Distinct[tuple[tuple[str, int], ...]] | None = None
+    claims: DictionaryColumn[GroupClaims] | None = None
+    refusals: DictionaryColumn[str] | None = None
+    followers: DictionaryColumn[tuple[Followers, ...]] | None = None
+    preferences: DictionaryColumn[TopologyDomainRequest | None] | None = None
+    task_minimums: DictionaryColumn[tuple[tuple[str, int], ...]] | None = None
 
     @classmethod
     def of(cls, groups: Sequence[Group]) -> "GroupColumns":
         return cls(
             keys=[group.key for group in groups],
-            uids=Uids.of([group.kept_uid for group in groups]),
-            policies=Distinct.of([group.policy for group in groups]),
-            min_counts=Distinct.of([group.min_count for group in groups]),
-            priorities=Distinct.of([group.priority for group in groups]),
-            preemption_policies=Distinct.of([group.preemption_policy for group in groups]),
-            parents=Distinct.of([group.parent for group in groups]),
-            topology_keys=Distinct.of([group.topology_key for group in groups]),
-            arrivals=Numbers.of([group.arrival for group in groups]),
-            manifests=Numbers.of([group.manifest for group in groups]),
-            revisions=Numbers.of([group.revision for group in groups]),
-            created=Distinct.of([group.created_us for group in groups]),
-            deletions=Distinct.of([group.deletion for group in groups]),
-            conditions=Distinct.of([group.condition for group in groups]),
-            disrupted_whole=Distinct.of([group.disrupted_whole for group in groups]),
-            disruptions=Distinct.of([group.disruption for group in groups]),
-            kinds=Distinct.of([group.kind for group in groups]),
-            origins=Distinct.of([group.alpha or group.foreign for group in groups]),
-            claims=Distinct.of([group.claims for group in groups]),
-            refusals=Distinct.of([group.refusal for group in groups]),
-            followers=Distinct.of([group.followers for group in groups]),
-            preferences=Distinct.of([group.preference for group in groups]),
-            task_minimums=Distinct.of([group.task_minimums for group in groups]),
+            uids=UidColumn.of([group.kept_uid for group in groups]),
+            policies=DictionaryColumn.of([group.policy for group in groups]),
+            min_counts=DictionaryColumn.of([group.min_count for group in groups]),
+            priorities=DictionaryColumn.of([group.priority for group in groups]),
+            preemption_policies=DictionaryColumn.of([group.preemption_policy for group in groups]),
+            parents=DictionaryColumn.of([group.parent for group in groups]),
+            topology_keys=DictionaryColumn.of([group.topology_key for group in groups]),
+            arrivals=IntegerColumn.of([group.arrival for group in groups]),
+            manifests=IntegerColumn.of([group.manifest for group in groups]),
+            revisions=IntegerColumn.of([group.revision for group in groups]),
+            created=DictionaryColumn.of([group.created_us for group in groups]),
+            deletions=DictionaryColumn.of([group.deletion for group in groups]),
+            conditions=DictionaryColumn.of([group.condition for group in groups]),
+            disrupted_whole=DictionaryColumn.of([group.disrupted_whole for group in groups]),
+            disruptions=DictionaryColumn.of([group.disruption for group in groups]),
+            kinds=DictionaryColumn.of([group.kind for group in groups]),
+            origins=DictionaryColumn.of([group.alpha or group.foreign for group in groups]),
+            claims=DictionaryColumn.of([group.claims for group in groups]),
+            refusals=DictionaryColumn.of([group.refusal for group in groups]),
+            followers=DictionaryColumn.of([group.followers for group in groups]),
+            preferences=DictionaryColumn.of([group.preference for group in groups]),
+            task_minimums=DictionaryColumn.of([group.task_minimums for group in groups]),
         )
 
     def read(self) -> list[Group]:

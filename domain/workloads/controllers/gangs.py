@@ -17,7 +17,7 @@ from ganger.domain.workloads.controllers.named_queues import named_queues
 from ganger.domain.workloads.gang_systems.kai import KAI_GROUP, Kai
 from ganger.domain.workloads.gang_systems.volcano import VOLCANO_GROUP, Volcano
 from ganger.domain.workloads.jobs.job_view import JobView
-from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.owners import VOLCANO_JOB
 from ganger.domain.workloads.jobs.pods_of_jobs import owner_reference, qualified_kind
 from ganger.domain.workloads.queues.kai import NODE_POOL
@@ -27,7 +27,7 @@ from ganger.domain.workloads.read_kinds.gang_queues import (
     VOLCANO_POD_GROUP,
     VOLCANO_QUEUE,
 )
-from ganger.domain.workloads.read_kinds.objects import object_of
+from ganger.domain.workloads.read_kinds.objects import find_manifest
 from ganger.domain.workloads.trimming.declaration import ReadKind
 from ganger.domain.workloads.trimming.required_topologies import KAI_PLACEMENT
 
@@ -40,8 +40,8 @@ _OPERATOR_QUEUE_PATHS: Final = (
 _KAI_PRIORITIES: Final = {"Deployment": "inference", "Notebook": "build"}
 
 
-class MadeGang(NamedTuple):
-    """The `pods` name the group among `objects`. `doubt` is a clause on what is not known of it."""
+class PodGroupWithPods(NamedTuple):
+    """A new PodGroup in `objects`, and the `pods` that name it. `doubt` is a clause on what is unknown."""
 
     objects: Sequence[Manifest]
     pods: Sequence[Manifest]
@@ -50,7 +50,7 @@ class MadeGang(NamedTuple):
 
 def make_pod_group(
     job: Mapping[str, Any], pods: Sequence[Manifest], needed: int, classes: Container[str]
-) -> MadeGang:
+) -> PodGroupWithPods:
     """Make the PodGroup for `pods`. `job` is as written, with a uid; a single Pod is its own job.
 
     `classes` are the names of the PriorityClasses. Raises ValueError, with field and rule.
@@ -58,24 +58,23 @@ def make_pod_group(
     schedulers = {pod["spec"].get("schedulerName") for pod in pods}
     annotated = {name for pod in pods for name in pod["metadata"].get("annotations") or ()}
     if not pods or annotated & {VOLCANO_GROUP, KAI_GROUP}:
-        return MadeGang((), pods)
+        return PodGroupWithPods((), pods)
     minimum, kind, doubt = max(min(needed, len(pods)), 1), qualified_kind(job), ""
     if kind == VOLCANO_JOB or schedulers <= Volcano.schedulers:
         group, naming = _volcano_pod_group(job, pods, minimum), VOLCANO_GROUP
-        if _has_other_operator(kind):
+        if _is_non_volcano_custom_kind(kind):
             queue = group["spec"].get("queue", "default")
             doubt = f"it is not known which PodGroup its operator makes for Volcano's Queue {queue}"
     elif schedulers <= Kai.schedulers:
         group, naming = _kai_pod_group(job, pods[0], minimum, classes), KAI_GROUP
     else:
-        return MadeGang((), pods)
-    return MadeGang(
+        return PodGroupWithPods((), pods)
+    return PodGroupWithPods(
         [group], [_with_annotation(pod, naming, group["metadata"]["name"]) for pod in pods], doubt
     )
 
 
-def _has_other_operator(kind: str) -> bool:
-    """Return True for a custom resource that is not Volcano's own Job."""
+def _is_non_volcano_custom_kind(kind: str) -> bool:
     return kind != VOLCANO_JOB and "." in kind.partition(".")[2]
 
 
@@ -88,7 +87,7 @@ def with_inqueue_phase(group: Manifest) -> Manifest:
     )
 
 
-def queues_of(state: State, job: JobView) -> Iterator[str]:
+def queue_names_of_job(state: State, job: JobView) -> Iterator[str]:
     """Yield the Queues of Volcano and KAI that were read, and that the Pods of `job` go through."""
     schedulers = {pod.spec.scheduler for pod in job.pods}
     for system, of_groups, of_queues in (
@@ -96,9 +95,9 @@ def queues_of(state: State, job: JobView) -> Iterator[str]:
         (Kai, KAI_POD_GROUP, KAI_QUEUE),
     ):
         for group in job.groups if schedulers & system.schedulers else ():
-            if (found := object_of(state, of_groups, group.key)) is not None:
-                name = Section(found).at("spec").text("queue") or "default"
-                yield from [name] if object_of(state, of_queues, name) else ()
+            if (found := find_manifest(state, of_groups, group.key)) is not None:
+                name = ManifestSection(found).at("spec").text("queue") or "default"
+                yield from [name] if find_manifest(state, of_queues, name) else ()
 
 
 def _volcano_pod_group(job: Mapping[str, Any], pods: Sequence[Manifest], minimum: int) -> Manifest:
@@ -109,7 +108,7 @@ def _volcano_pod_group(job: Mapping[str, Any], pods: Sequence[Manifest], minimum
         "minResources": {name: to_quantity(name, amount) for name, amount in requests.items()},
     }
     if qualified_kind(job) == VOLCANO_JOB:
-        job_spec = Section(job).at("spec")
+        job_spec = ManifestSection(job).at("spec")
         spec["queue"], spec["priorityClassName"] = job_spec.text("queue"), job_spec.text("priorityClassName")
         spec["minTaskMember"] = {
             task.text("name") or f"default{index}": task.number("minAvailable", task.number("replicas", 0))
@@ -117,10 +116,10 @@ def _volcano_pod_group(job: Mapping[str, Any], pods: Sequence[Manifest], minimum
         }
         spec["networkTopology"] = job_spec.at("networkTopology").fields
     else:
-        pod = Section(pods[0])
+        pod = ManifestSection(pods[0])
         notes = pod.at("metadata", "annotations")
         named = (each.name for each in named_queues(job) if each.path.endswith(_OPERATOR_QUEUE_PATHS))
-        of_operator = next(named, "") if _has_other_operator(qualified_kind(job)) else ""
+        of_operator = next(named, "") if _is_non_volcano_custom_kind(qualified_kind(job)) else ""
         spec["queue"] = of_operator or notes.text("scheduling.volcano.sh/queue-name")
         spec["priorityClassName"] = pod.at("spec").text("priorityClassName")
         mode, tier = (notes.text(f"volcano.sh/network-topology-{each}") for each in ("mode", "highest-tier"))
@@ -132,8 +131,8 @@ def _volcano_pod_group(job: Mapping[str, Any], pods: Sequence[Manifest], minimum
 
 def _kai_pod_group(job: Mapping[str, Any], pod: Manifest, minimum: int, classes: Container[str]) -> Manifest:
     """Build KAI's PodGroup. The labels of the job take precedence over those of its Pod."""
-    of_job, of_pod = (Section(each).at("metadata", "labels") for each in (job, pod))
-    notes = Section(job).at("metadata", "annotations")
+    of_job, of_pod = (ManifestSection(each).at("metadata", "labels") for each in (job, pod))
+    notes = ManifestSection(job).at("metadata", "annotations")
 
     def label_value(name: str) -> str:
         return of_job.text(name) or of_pod.text(name)
@@ -141,7 +140,9 @@ def _kai_pod_group(job: Mapping[str, Any], pod: Manifest, minimum: int, classes:
     project = label_value("project") and "-".join(
         filter(None, (label_value("project"), of_pod.text(NODE_POOL)))
     )
-    priority_class = label_value("priorityClassName") or Section(pod).at("spec").text("priorityClassName")
+    priority_class = label_value("priorityClassName") or ManifestSection(pod).at("spec").text(
+        "priorityClassName"
+    )
     topology = {
         "topology": notes.text("kai.scheduler/topology"),
         "requiredTopologyLevel": notes.text(KAI_PLACEMENT),
@@ -163,13 +164,13 @@ def _kai_pod_group(job: Mapping[str, Any], pod: Manifest, minimum: int, classes:
 def _pod_group_manifest(
     declared: ReadKind, job: Mapping[str, Any], spec: Manifest, labels: Mapping[str, str]
 ) -> Manifest:
-    kind, own = declared.kind, job["metadata"]
+    kind, job_metadata = declared.kind, job["metadata"]
     metadata = {
-        "name": f"{own['name'][:200]}-{own['uid']}",
-        "namespace": own["namespace"],
-        "uid": f"{own['uid']}.podgroup",
+        "name": f"{job_metadata['name'][:200]}-{job_metadata['uid']}",
+        "namespace": job_metadata["namespace"],
+        "uid": f"{job_metadata['uid']}.podgroup",
         "labels": labels,
-        "ownerReferences": [owner_reference(job, own["uid"])],
+        "ownerReferences": [owner_reference(job, job_metadata["uid"])],
     }
     set_fields = {name: value for name, value in spec.items() if value}
     return {"apiVersion": kind.api_version, "kind": kind.name, "metadata": metadata, "spec": set_fields}

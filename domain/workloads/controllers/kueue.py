@@ -14,7 +14,7 @@ from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.state import State
 from ganger.domain.workloads.controllers.named_queues import named_queues
 from ganger.domain.workloads.gang_systems.kueue import GROUP_NAME, GROUP_SIZE, MANAGED
-from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.pods_of_jobs import owner_reference, qualified_kind
 from ganger.domain.workloads.jobs.reader import FieldPath, JobReader
 from ganger.domain.workloads.jobs.registry import READER_OF
@@ -32,7 +32,7 @@ _UNMANAGED_NAMESPACES: Final = ("kube-system", "kueue-system")
 
 
 def queue_name_of(manifest: Mapping[str, Any]) -> str:
-    return Section(manifest).at("metadata", "labels").text(QUEUE_LABEL)
+    return ManifestSection(manifest).at("metadata", "labels").text(QUEUE_LABEL)
 
 
 def has_default_queue(state: State, namespace: str) -> bool:
@@ -60,7 +60,7 @@ def with_queue_labels(
     them. These need the same quota as the whole job, so the job gets their labels here. Only these are
     added to a job that `has_passed` the real webhooks.
     """
-    metadata, labels = new["metadata"], {} if _is_repeating_job(new) else _queue_labels(new)
+    metadata, labels = new["metadata"], {} if _is_cron_like_job(new) else _queue_labels(new)
     if metadata.get("ownerReferences") or (has_passed and QUEUE_LABEL in labels):
         return None
     has_default = has_default_queue(state, metadata["namespace"]) and not (
@@ -69,7 +69,7 @@ def with_queue_labels(
     if QUEUE_LABEL not in labels and has_default and is_managed_kind(new):
         labels[QUEUE_LABEL] = DEFAULT_QUEUE
     elif (reader := readers.get(qualified_kind(new))) and QUEUE_LABEL not in labels:
-        paths = () if reader.facts(written).suspended else pod_template_paths(written, readers)
+        paths = () if reader.parse_job(written).suspended else pod_template_paths(written, readers)
         of_parts = [_outermost_queue_labels(written, path, has_default=has_default) for path in paths]
         if of_parts and all(each == of_parts[0] for each in of_parts):
             labels |= of_parts[0]
@@ -84,7 +84,7 @@ def with_queue_labels(
 def queue_labels_patch(job: Mapping[str, Any], labels: Mapping[str, str]) -> dict[str, Any] | None:
     """Return the merge patch that sets `labels` where Kueue reads them; None for Pod templates."""
     patch = {"metadata": {"labels": labels}}
-    if _is_repeating_job(job):
+    if _is_cron_like_job(job):
         return {"spec": {"jobTemplate": patch}}
     is_in_templates = any(each.key == QUEUE_LABEL for each in named_queues({"spec": job.get("spec")}))
     return None if is_in_templates and not is_managed_kind(job) else patch
@@ -95,7 +95,7 @@ def is_ignored_by_kueue(new: Mapping[str, Any]) -> bool:
     values = [(field, value) for *_, field, value in walk_leaf_values(new, ())]
     fields = {field for field, _ in values}
     is_stopped = ("suspend", True) in values or ("name", _GATE) in values or _SUSPENDING_PARENT in fields
-    is_own = not (new["metadata"].get("ownerReferences") or _is_repeating_job(new))
+    is_own = not (new["metadata"].get("ownerReferences") or _is_cron_like_job(new))
     return bool(queue_name_of(new)) and "image" in fields and is_own and not is_stopped
 
 
@@ -119,11 +119,11 @@ def has_several_workloads(labelled: Mapping[str, Any], written: Mapping[str, Any
     is_of_parts = queue_name_of(labelled) not in (
         queue_name_of(written),
         DEFAULT_QUEUE,
-    ) and not _is_repeating_job(labelled)
+    ) and not _is_cron_like_job(labelled)
     return is_of_parts or qualified_kind(labelled) == "Deployment.apps"
 
 
-def _is_repeating_job(job: Mapping[str, Any]) -> bool:
+def _is_cron_like_job(job: Mapping[str, Any]) -> bool:
     """Return whether Kueue ignores `job`, and sees each of its runs as a new Job."""
     return READER_OF[qualified_kind(job)].repeats
 
@@ -134,7 +134,7 @@ def _outermost_queue_labels(job: Mapping[str, Any], path: FieldPath, *, has_defa
     for part in accumulate(path, getitem, initial=whole):
         if part is not job and QUEUE_LABEL in (labels := _queue_labels(part)):
             return labels
-        if has_default and _is_repeating_job(job) and part is job["spec"]["jobTemplate"]:
+        if has_default and _is_cron_like_job(job) and part is job["spec"]["jobTemplate"]:
             return {**_queue_labels(part), QUEUE_LABEL: DEFAULT_QUEUE}
     return {}
 
@@ -156,7 +156,7 @@ def with_admission_gate(pod: Mapping[str, Any]) -> Manifest:
 
 def pod_group_name_of(pod: Mapping[str, Any]) -> str:
     """Return the name of the Pod's group of Pods; empty if it has a Workload of its own."""
-    metadata = Section(pod).at("metadata")
+    metadata = ManifestSection(pod).at("metadata")
     return metadata.at("annotations").text(GROUP_NAME) or metadata.at("labels").text(GROUP_NAME)
 
 
@@ -166,7 +166,7 @@ def build_workload(state: State, pods: Sequence[Mapping[str, Any]], created: int
     Raises ValueError, with a clause, if it is not known.
     """
     first, first_metadata = pods[0], pods[0]["metadata"]
-    size = Section(first).at("metadata", "annotations").text(GROUP_SIZE)
+    size = ManifestSection(first).at("metadata", "annotations").text(GROUP_SIZE)
     if pod_group_name_of(first) and size.isascii() and size.isdecimal() and len(pods) < int(size):
         raise ValueError(
             f"only {len(pods)} of the {size} Pods of its group {pod_group_name_of(first)} were given"
@@ -175,7 +175,7 @@ def build_workload(state: State, pods: Sequence[Mapping[str, Any]], created: int
     if f"{first_metadata['namespace']}/{name}" in state.groups:
         raise ValueError(f"a Workload or a PodGroup with the name {name} exists already")
     priority, priorities = first["spec"].get("priority") or 0, kueue_reading(state).priorities
-    if named := Section(first).at("metadata", "labels").text(PRIORITY_LABEL):
+    if named := ManifestSection(first).at("metadata", "labels").text(PRIORITY_LABEL):
         if named not in priorities:
             raise ValueError(f"its WorkloadPriorityClass {named} does not exist or was not read")
         priority = priorities[named]

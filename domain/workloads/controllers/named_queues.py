@@ -17,7 +17,7 @@ _IGNORED_FIELDS: Final = frozenset(
 
 
 class NamedQueue(NamedTuple):
-    """The queue `name` is the value of `key`, a label, an annotation or a field, at `path`."""
+    """A queue that a manifest names: as the value of `key` (label, annotation or field) at `path`."""
 
     name: str
     key: str

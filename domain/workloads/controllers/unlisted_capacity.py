@@ -17,11 +17,11 @@ from ganger.domain.kube.resources import CPU, MEMORY, parse_amounts, to_quantity
 from ganger.domain.kube.taints import Taint, is_taint_tolerated, parse_taint
 from ganger.domain.kube.wording import first_few
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
-from ganger.domain.workloads.read_kinds.objects import is_kind_read, objects_of_kind
+from ganger.domain.workloads.read_kinds.objects import is_kind_read, manifests_of_kind
 from ganger.domain.workloads.reporters.karpenter import is_node_initializing
 
 _ANY_NUMBER: Final = 10**9
@@ -35,7 +35,7 @@ _KARPENTER: Final = re.compile(r"karpenter")
 _HAMI_RESOURCES: Final = ("nvidia.com/gpucores", "nvidia.com/gpumem", "nvidia.com/gpumem-percentage")
 
 
-class NewNodes(NamedTuple):
+class AutoscalerOutlook(NamedTuple):
     """A clause on the autoscaler that `may_come` to help, or on the `limit` that prevents it.
 
     `way_out` is the instruction that lifts the limit.
@@ -46,8 +46,11 @@ class NewNodes(NamedTuple):
     way_out: str = ""
 
 
-class _Pool(NamedTuple):
-    """`left` is what its limits allow beyond its nodes. `sizes` are those of its instance types, if known."""
+class _NodePool(NamedTuple):
+    """A NodePool of Karpenter. `left` is what its limits allow beyond its nodes.
+
+    `sizes` are those of its instance types, if known.
+    """
 
     name: str
     requirements: Sequence[Requirement]
@@ -57,35 +60,39 @@ class _Pool(NamedTuple):
     limits: Mapping[str, int]
 
 
-def autoscaler_outlook(state: State, lacking: Mapping[PodShape, int], *, is_about_taints: bool) -> NewNodes:
+def predict_autoscaler_help(
+    state: State, lacking: Mapping[PodShape, int], *, is_about_taints: bool
+) -> AutoscalerOutlook:
     """Return what autoscalers may do for Pods, of which so many of each shape must get a new node."""
     if not all(_may_select_new_node(shape, None) for shape in lacking):
-        return NewNodes()
+        return AutoscalerOutlook()
     # Without its pools, new nodes are like the old ones.
     signs = () if is_about_taints else _program_name_hints(state)
     if any(map(_CLUSTER_AUTOSCALER.search, signs)):
-        return NewNodes("Cluster Autoscaler may add nodes")
+        return AutoscalerOutlook("Cluster Autoscaler may add nodes")
     if not is_kind_read(state, NODE_POOL):
         is_there = any(map(_KARPENTER.search, signs))
-        return NewNodes("Karpenter may add nodes, and its NodePools were not read" if is_there else "")
+        return AutoscalerOutlook(
+            "Karpenter may add nodes, and its NodePools were not read" if is_there else ""
+        )
     try:
         pools = list(_read_node_pools(state))
     except (KeyError, TypeError, ValueError):
-        return NewNodes("Karpenter may add nodes, and one of its NodePools is not understood")
+        return AutoscalerOutlook("Karpenter may add nodes, and one of its NodePools is not understood")
     useful: set[str] = set()
     for shape, number in lacking.items():
         suitable = [each for each in pools if _pool_suits_pod(each, shape)]
         if not suitable:
-            return NewNodes()
+            return AutoscalerOutlook()
         if sum(_pool_pod_capacity(each, shape) for each in suitable) < number:
             limit = (
                 f"spec.limits of NodePool "
                 f"{first_few([each.name for each in suitable])} allows too few new nodes"
             )
             rest = number - sum(_pool_pod_capacity(each, shape) for each in suitable[1:])
-            return NewNodes(limit=limit, way_out=_describe_raised_limits(suitable[0], shape, rest))
+            return AutoscalerOutlook(limit=limit, way_out=_raise_pool_limits_advice(suitable[0], shape, rest))
         useful.update(each.name for each in suitable if _pool_pod_capacity(each, shape))
-    return NewNodes(f"Karpenter may add nodes to NodePool {first_few(sorted(useful))}")
+    return AutoscalerOutlook(f"Karpenter may add nodes to NodePool {first_few(sorted(useful))}")
 
 
 def extender_resources(state: State, asked: Iterable[str]) -> list[str]:
@@ -93,30 +100,32 @@ def extender_resources(state: State, asked: Iterable[str]) -> list[str]:
 
     Any scheduler counts, since a webhook can send a new Pod to it.
     """
-    used = {name for _, name in resources_in_use(state)}
+    used = {name for _, name in scheduler_resource_pairs(state)}
     if any(re.match("hami-(?:scheduler|device-plugin)", each) for each in _program_name_hints(state)):
         used.update(_HAMI_RESOURCES)
-    unlisted = used.intersection(asked) - listed_resources(state)
-    return sorted(name for name in unlisted if "/" in name and state.devices.class_for_resource(name) is None)
+    unlisted = used.intersection(asked) - allocatable_resource_names(state)
+    return sorted(
+        name for name in unlisted if "/" in name and state.devices.class_for_extended_resource(name) is None
+    )
 
 
 def unlimited_resource_edits(state: State, resources: Iterable[str]) -> list[ChangeObject]:
     """Return the edits after which no node lacks `resources`."""
     plenty = dict.fromkeys(resources, str(_ANY_NUMBER))
 
-    def rewrite(node: Manifest) -> None:
+    def add_unlimited_allocatable(node: Manifest) -> None:
         node.setdefault("status", {}).setdefault("allocatable", {}).update(plenty)
 
-    return [ChangeObject(NODE.name, name, rewrite) for name in state.nodes.names()]
+    return [ChangeObject(NODE.name, name, add_unlimited_allocatable) for name in state.nodes.names()]
 
 
 @once_per_state
-def listed_resources(state: State) -> frozenset[str]:
+def allocatable_resource_names(state: State) -> frozenset[str]:
     return frozenset(name for node in state.nodes.names() for name in state.nodes.facts(node).allocatable)
 
 
 @once_per_state
-def resources_in_use(state: State) -> frozenset[tuple[str, str]]:
+def scheduler_resource_pairs(state: State) -> frozenset[tuple[str, str]]:
     """The resources of the Pods on nodes, each with their scheduler."""
     specs = {pod.spec for pod in state.pods.values() if pod.node in state.node_records and not pod.terminal}
     return frozenset((spec.scheduler, name) for spec in specs for name, _ in spec.shape.requests)
@@ -130,18 +139,21 @@ def _program_name_hints(state: State) -> frozenset[str]:
     return frozenset().union(
         (key for node in nodes for key in (*node.labels, *(each.key for each in node.taints))),
         (word for pod in running for word in (pod.name, pod.spec.scheduler)),
-        (each["by"] or "" for each in objects_of_kind(state, KUBE_EVENT)),
+        (each["by"] or "" for each in manifests_of_kind(state, KUBE_EVENT)),
     )
 
 
-def _read_node_pools(state: State) -> Iterator[_Pool]:
+def _read_node_pools(state: State) -> Iterator[_NodePool]:
     """Yield the NodePools that grow for Pods. One with `replicas` does not."""
     nodes = [state.nodes.facts(name) for name in state.nodes.names()]
-    for manifest in objects_of_kind(state, NODE_POOL):
-        name, spec = manifest["metadata"]["name"], Section(manifest).at("spec")
+    for manifest in manifests_of_kind(state, NODE_POOL):
+        name, spec = manifest["metadata"]["name"], ManifestSection(manifest).at("spec")
         if spec.number("replicas", None) is not None:
             continue
-        template, own = spec.at("template"), [each for each in nodes if each.labels.get(_POOL_LABEL) == name]
+        template, pool_nodes = (
+            spec.at("template"),
+            [each for each in nodes if each.labels.get(_POOL_LABEL) == name],
+        )
         labels = {**template.at("metadata", "labels").fields, _POOL_LABEL: name}
         stated = parse_term(
             {"matchExpressions": [each.fields for each in template.at("spec").items_of("requirements")]}
@@ -149,11 +161,11 @@ def _read_node_pools(state: State) -> Iterator[_Pool]:
         requirements = (*stated.labels, *(equals_requirement(*each) for each in labels.items()))
         limits = parse_amounts(spec.at("limits").fields)
         left = {
-            resource: limit - sum(_node_size(each).get(resource, 0) for each in own)
+            resource: limit - sum(_node_size(each).get(resource, 0) for each in pool_nodes)
             for resource, limit in limits.items()
         }
         taints = [parse_taint(each.fields) for each in template.at("spec").items_of("taints")]
-        yield _Pool(name, requirements, taints, left, _instance_type_sizes(requirements, nodes), limits)
+        yield _NodePool(name, requirements, taints, left, _instance_type_sizes(requirements, nodes), limits)
 
 
 def _instance_type_sizes(
@@ -170,7 +182,7 @@ def _node_size(node: NodeFacts) -> dict[str, int]:
     return {"nodes": 1, **{name: int(amount) for name, amount in node.allocatable.items()}}
 
 
-def _pool_suits_pod(pool: _Pool, shape: PodShape) -> bool:
+def _pool_suits_pod(pool: _NodePool, shape: PodShape) -> bool:
     repelling = (each for each in pool.taints if each.effect != "PreferNoSchedule")
     is_large_enough = not pool.sizes or any(_pods_per_node(size, shape) for size in pool.sizes)
     is_tolerated = all(is_taint_tolerated(each, shape.tolerations) for each in repelling)
@@ -180,18 +192,18 @@ def _pool_suits_pod(pool: _Pool, shape: PodShape) -> bool:
 def _may_select_new_node(shape: PodShape, of_pool: Collection[Requirement] | None) -> bool:
     """Return whether a Pod may select a new node of a pool, or with None, of some pool that was not read."""
 
-    def may_meet_requirement(asked: Requirement) -> bool:
-        if asked.key == _HOSTNAME:
-            return asked.operator != "In"
-        same = (asked, *(each for each in of_pool or () if each.key == asked.key))
-        if of_pool is not None and len(same) == 1 and not _CLOUD_LABELS.match(asked.key):
+    def may_meet_requirement(required: Requirement) -> bool:
+        if required.key == _HOSTNAME:
+            return required.operator != "In"
+        same = (required, *(each for each in of_pool or () if each.key == required.key))
+        if of_pool is not None and len(same) == 1 and not _CLOUD_LABELS.match(required.key):
             return selects_labels(same, {})
         values = ("", *(value for each in same for value in each.values))
         is_range = any(each.operator[:2] in ("Gt", "Lt") for each in same)
         return (
             is_range
             or selects_labels(same, {})
-            or any(selects_labels(same, {asked.key: each}) for each in values)
+            or any(selects_labels(same, {required.key: each}) for each in values)
         )
 
     terms = [()] if shape.required is None else [each.labels for each in shape.required if not each.fields]
@@ -199,7 +211,7 @@ def _may_select_new_node(shape: PodShape, of_pool: Collection[Requirement] | Non
     return any(all(map(may_meet_requirement, (*selector, *term))) for term in terms)
 
 
-def _pool_pod_capacity(pool: _Pool, shape: PodShape) -> int:
+def _pool_pod_capacity(pool: _NodePool, shape: PodShape) -> int:
     """Return how many Pods the new nodes of `pool` can take. Of unknown nodes, the best fit a Pod exactly."""
     if any(pool.left.get(name, 1) <= 0 for name in (CPU, MEMORY, "nodes")):
         return 0
@@ -210,7 +222,7 @@ def _pool_pod_capacity(pool: _Pool, shape: PodShape) -> int:
     return places
 
 
-def _describe_raised_limits(pool: _Pool, shape: PodShape, number: int) -> str:
+def _raise_pool_limits_advice(pool: _NodePool, shape: PodShape, number: int) -> str:
     """Return the instruction that lets `pool` add nodes for `number` Pods, of the size that takes most."""
     exact = {name: int(amount) for name, amount in shape.requests}
     size = max(pool.sizes or [exact], key=lambda each: _pods_per_node(each, shape))

@@ -10,14 +10,14 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any, Final
 
-from ganger.domain.creation.containers import SIDES, containers_of, stated_resources
+from ganger.domain.creation.containers import SIDES, containers_of, declared_requests_or_limits
 from ganger.domain.kube.job_indexes import JOB_NAME
 from ganger.domain.kube.taints import Taint, Toleration, is_taint_tolerated, parse_toleration
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import is_extended_resource
-from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.jobs.reader import JobReader
 from ganger.domain.workloads.jobs.registry import readers_in
@@ -48,25 +48,32 @@ def _toleration_for(resource: str) -> dict[str, str]:
 
 
 def _auto_tolerated_resources(state: State, spec: Mapping[str, Any]) -> list[str]:
-    found = []
+    resources = []
     for resource in sorted(_requested_extended_resources(spec)):
         own = _tolerations_in(spec)
         is_needed = any(
             not is_taint_tolerated(taint, own) for taint in _no_schedule_taints(state).get(resource, ())
         )
-        shown = partial(_is_plugin_seen_to_add, state, resource)
+        shown = partial(_cluster_adds_toleration, state, resource)
         if is_needed and state.cached((__name__, resource), state.position, shown):
-            found.append(resource)
-    return found
+            resources.append(resource)
+    return resources
 
 
 def _requested_extended_resources(spec: Mapping[str, Any]) -> set[str]:
-    names = (name for each in containers_of(spec) for side in SIDES for name in stated_resources(each, side))
+    names = (
+        name
+        for each in containers_of(spec)
+        for side in SIDES
+        for name in declared_requests_or_limits(each, side)
+    )
     return {name for name in names if "/" in name and is_extended_resource(name)}
 
 
 def _tolerations_in(spec: Mapping[str, Any]) -> list[Toleration]:
-    return [parse_toleration(each.fields) for each in Section(spec, ("spec",)).items_of("tolerations")]
+    return [
+        parse_toleration(each.fields) for each in ManifestSection(spec, ("spec",)).items_of("tolerations")
+    ]
 
 
 @once_per_state
@@ -80,7 +87,7 @@ def _no_schedule_taints(state: State) -> Mapping[str, set[Taint]]:
     return found
 
 
-def _is_plugin_seen_to_add(state: State, resource: str) -> bool:
+def _cluster_adds_toleration(state: State, resource: str) -> bool:
     """Whether existing Pods show that the plugin adds the toleration for `resource`."""
     added = parse_toleration(_toleration_for(resource))
     having, last_without = [], -1
@@ -125,13 +132,16 @@ def _guess_job_by_name(
 def _template_lacks_toleration(reader: JobReader, job: ReadObject, pod: Pod, added: Toleration) -> bool:
     """Whether `pod` was made from the present templates of `job`, and cannot have `added` from them."""
     manifest = job.manifest
-    metadata = Section(manifest).at("metadata")
+    metadata = ManifestSection(manifest).at("metadata")
     try:
         created, is_edited = metadata.time("creationTimestamp"), metadata.number("generation", 1) > 1
         is_older = job.arrival < pod.arrival if created is None else created <= pod.created_us
         if not is_older or (is_edited and reader.declared.name != "Job.batch"):
             return False  # the template of a Job cannot change while it has Pods
-        specs = [Section(role.template or {}).at("spec").fields for role in reader.facts(manifest).roles]
+        specs = [
+            ManifestSection(role.template or {}).at("spec").fields
+            for role in reader.parse_job(manifest).roles
+        ]
         could_give = (
             not spec or spec.get("runtimeClassName") or added in _tolerations_in(spec) for spec in specs
         )

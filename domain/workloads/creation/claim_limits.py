@@ -12,15 +12,20 @@ from ganger.domain.admission.claims.checks import Faults
 from ganger.domain.creation.containers import Json, to_base_units
 from ganger.domain.creation.defaults import limit_range_items
 from ganger.domain.creation.limit_ranges import BrokenBound
-from ganger.domain.creation.quotas import STORAGE_CLASS_INFIX, base_resource_name, hard_limits, quota_amounts
+from ganger.domain.creation.quotas import (
+    STORAGE_CLASS_INFIX,
+    base_resource_name,
+    hard_limits,
+    parse_quota_amounts,
+)
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM
 from ganger.domain.kube.resources import to_quantity
 from ganger.domain.state.state import State
-from ganger.domain.volumes.facts import VolumeRequest, claim_facts
+from ganger.domain.volumes.facts import VolumeRequest, parse_volume_claim
 from ganger.domain.workloads.creation.invalid_quantities import invalid_quantity_message
 from ganger.domain.workloads.creation.missing_pods import MissingPods
 from ganger.domain.workloads.jobs.job_view import JobView
-from ganger.domain.workloads.read_kinds.objects import objects_of_kind
+from ganger.domain.workloads.read_kinds.objects import manifests_of_kind
 from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
 from ganger.domain.workloads.trimming.declaration import ReadKind
 
@@ -47,7 +52,7 @@ def claims_for_missing_pods(
         stem = f"{job.ref.namespace}/{volume.get('name')}-{job.ref.name}-"
         left = max(sum(key.startswith(stem) for key in state.volumes.claims) - len(job.pods), 0)
         given = {name: value for name, value in spec.items() if value is not None}
-        request = claim_facts("", {"spec": {"storageClassName": default_class, **given}}).request
+        request = parse_volume_claim("", {"spec": {"storageClassName": default_class, **given}}).request
         if pods.role.number > left:
             yield NewClaims(volume.get("name") or "", pods.role.number - left, request)
 
@@ -67,7 +72,7 @@ def _claim_usage(request: VolumeRequest) -> Counter[str]:
     return Counter({**usage, **of_class, f"count/{_CLAIMS}": 1})
 
 
-def quota_limits_claims(quota: Json) -> bool:
+def is_quota_on_claims(quota: Json) -> bool:
     """Return whether `quota` limits all claims of its namespace or of a class. Scopes select Pods."""
     spec = quota.get("spec") or {}
     is_about_claims = any(name.endswith((f"requests.{_STORAGE}", _CLAIMS)) for name in spec.get("hard") or ())
@@ -82,10 +87,10 @@ def quota_used_by_claims(before: State, now: State, quota: Json) -> Counter[str]
         for key, claim in state.volumes.claims.items():
             if key.startswith(prefix):
                 total.update(_claim_usage(claim.request))
-    return present + (Counter(quota_amounts((quota.get("status") or {}).get("used"))) - seen)
+    return present + (Counter(parse_quota_amounts((quota.get("status") or {}).get("used"))) - seen)
 
 
-def broken_claim_bounds(size: int, limit_range: Json) -> Iterator[BrokenBound]:
+def violated_limit_range_bounds(size: int, limit_range: Json) -> Iterator[BrokenBound]:
     """Yield the bounds that a claim of `size` bytes breaks."""
     for index, item in limit_range_items(limit_range, PERSISTENT_VOLUME_CLAIM.name):
         for rule, sign in (("min", -1), ("max", 1)):
@@ -100,24 +105,24 @@ def refused_claims(before: State, now: State, keys: Sequence[str]) -> Iterator[t
     for at, key in enumerate(keys):
         namespace, size = key.partition("/")[0], now.volumes.claims[key].request.size
         later = (growth[each] for each in keys[at + 1 :] if each.startswith(f"{namespace}/"))
-        found = [
+        messages = [
             f"LimitRange {each['metadata']['name']} has the {broken.rule} {broken.bound} for a claim"
             for each in _valid_objects(now, LIMIT_RANGE, namespace)
-            for broken in broken_claim_bounds(size, each)
+            for broken in violated_limit_range_bounds(size, each)
         ]
         not_yet = sum(later, Counter[str]())
-        for quota in filter(quota_limits_claims, _valid_objects(now, RESOURCE_QUOTA, namespace)):
-            found += _exceeded_quota_messages(
+        for quota in filter(is_quota_on_claims, _valid_objects(now, RESOURCE_QUOTA, namespace)):
+            messages += _exceeded_quota_messages(
                 quota, quota_used_by_claims(before, now, quota) - not_yet, growth[key]
             )
-        if found and growth[key]:
-            yield key, [faults.forbidden(_SIZE_FIELD, text) for text in found]
+        if messages and growth[key]:
+            yield key, [faults.forbidden(_SIZE_FIELD, text) for text in messages]
 
 
-def _exceeded_quota_messages(quota: Json, total: Mapping[str, int], asked: Counter[str]) -> Iterator[str]:
+def _exceeded_quota_messages(quota: Json, total: Mapping[str, int], requested: Counter[str]) -> Iterator[str]:
     for name, hard in hard_limits(quota).items():
-        if asked[name] and total[name] > hard:
-            amounts = {"requested": asked[name], "used": total[name] - asked[name], "limited": hard}
+        if requested[name] and total[name] > hard:
+            amounts = {"requested": requested[name], "used": total[name] - requested[name], "limited": hard}
             told = (
                 f"{word}: {name}={to_quantity(base_resource_name(name), amounts[word])}" for word in amounts
             )
@@ -130,5 +135,5 @@ def _usage_of_claim_key(state: State, key: str) -> Counter[str]:
 
 def _valid_objects(state: State, kind: ReadKind, namespace: str) -> Iterator[Json]:
     return (
-        each for each in objects_of_kind(state, kind, namespace) if not invalid_quantity_message(kind, each)
+        each for each in manifests_of_kind(state, kind, namespace) if not invalid_quantity_message(kind, each)
     )

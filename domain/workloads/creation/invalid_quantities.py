@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from ganger.domain.kube.quantities import parse_quantity
-from ganger.domain.workloads.trimming.declaration import Fields, ReadKind, Value
+from ganger.domain.workloads.trimming.declaration import FieldContent, Fields, ReadKind
 
 
 def invalid_quantity_message(kind: ReadKind, manifest: Mapping[str, Any]) -> str | None:
@@ -13,14 +13,14 @@ def invalid_quantity_message(kind: ReadKind, manifest: Mapping[str, Any]) -> str
     return found and f"{kind.kind.name} {manifest['metadata']['name']}: {found.lstrip('.')}"
 
 
-def _quantity_errors(value: Any, kept: Fields | Value, path: str) -> Iterator[str]:
-    if value is None or (isinstance(kept, Value) and kept is not Value.AMOUNTS):
+def _quantity_errors(value: Any, kept: Fields | FieldContent, path: str) -> Iterator[str]:
+    if value is None or (isinstance(kept, FieldContent) and kept is not FieldContent.AMOUNTS):
         return
-    if isinstance(value, list) and kept is not Value.AMOUNTS:
+    if isinstance(value, list) and kept is not FieldContent.AMOUNTS:
         yield from (fault for item in value for fault in _quantity_errors(item, kept, path))
     elif not isinstance(value, dict):
         yield f"{path}: Invalid value: {value!r}: must be an object"
-    elif isinstance(kept, Value):
+    elif isinstance(kept, FieldContent):
         for name, quantity in value.items():
             try:
                 parse_quantity(quantity)

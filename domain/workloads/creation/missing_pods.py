@@ -6,7 +6,7 @@ from typing import Any, Final, NamedTuple
 
 from ganger.domain.admission.api_types.core import Pod
 from ganger.domain.admission.api_types.structs import decode
-from ganger.domain.admission.priority import default_priority_class
+from ganger.domain.admission.priority import default_priority_class_name
 from ganger.domain.errors import BadRequest
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.kinds import POD
@@ -18,7 +18,7 @@ from ganger.domain.workloads.creation.template_defaults import template_as_creat
 from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.jobs.reader import PodRole
 from ganger.domain.workloads.read_kinds.events import events_about
-from ganger.domain.workloads.read_kinds.objects import objects_of_kind
+from ganger.domain.workloads.read_kinds.objects import manifests_of_kind
 from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
 
 
@@ -30,11 +30,12 @@ class MissingPods(NamedTuple):
     spec: Mapping[str, Any]
 
 
-class Creation(NamedTuple):
-    """`pods` are those whose template is known. `unreadable` are the other roles, each with the reason.
+class PendingCreation(NamedTuple):
+    """The Pods that a job has yet to create, and the refusals that its controllers got.
 
-    `refusals` has the newest of each controller, unless a Pod of the job was created after it,
-    and those that the status of a part has now.
+    `pods` are those whose template is known. `unreadable` are the other roles, each with the reason.
+    `refusals` has the newest of each controller, unless a Pod of the job was created after it, and those that
+    the status of a part has now.
     """
 
     pods: tuple[MissingPods, ...] = ()
@@ -42,15 +43,15 @@ class Creation(NamedTuple):
     refusals: tuple[CreationRefusal, ...] = ()
 
 
-def pending_creation_of(state: State, job: JobView) -> Creation:
+def pending_creation_of(state: State, job: JobView) -> PendingCreation:
     """Return the missing Pods of `job` and the refusals; empty if it has ended, or has enough Pods."""
     facts = job.parts[0].facts if job.parts else None
     if facts is not None and (facts.succeeded or facts.failed):
-        return Creation()
+        return PendingCreation()
     if job.wanted is not None and sum(role.number for role in job.missing) <= spare_pod_count(job):
-        return Creation()
+        return PendingCreation()
     pods, unreadable = [], []
-    wrong = _invalid_policy_message(state, job.ref.namespace) if job.missing else None
+    wrong = _invalid_quota_or_limit_message(state, job.ref.namespace) if job.missing else None
     for role in job.missing:
         if role.template is None or wrong:
             unreadable.append((role, wrong or "their controller composes them"))
@@ -61,11 +62,11 @@ def pending_creation_of(state: State, job: JobView) -> Creation:
         except (BadRequest, ValueError) as error:
             unreadable.append((role, str(error)))
             continue
-        spec["priorityClassName"] = spec.get("priorityClassName") or default_priority_class(
+        spec["priorityClassName"] = spec.get("priorityClassName") or default_priority_class_name(
             state.priority_classes
         )
         pods.append(MissingPods(role, role.template.get("spec") or {}, spec))
-    return Creation(tuple(pods), tuple(unreadable), _creation_refusals(state, job))
+    return PendingCreation(tuple(pods), tuple(unreadable), _creation_refusals(state, job))
 
 
 def spare_pod_count(job: JobView) -> int:
@@ -78,12 +79,12 @@ def decode_pod_spec(spec: Mapping[str, Any]) -> Pod:
     return decode(Pod, POD, POD.version, {"metadata": {"name": "pod"}, "spec": spec})
 
 
-def _invalid_policy_message(state: State, namespace: str) -> str | None:
+def _invalid_quota_or_limit_message(state: State, namespace: str) -> str | None:
     kinds = (RESOURCE_QUOTA, LIMIT_RANGE)
     faults = (
         invalid_quantity_message(kind, each)
         for kind in kinds
-        for each in objects_of_kind(state, kind, namespace)
+        for each in manifests_of_kind(state, kind, namespace)
     )
     return next(filter(None, faults), None)
 

@@ -12,7 +12,7 @@ from typing import NamedTuple
 from msgspec import json
 
 from ganger.domain.creation.containers import Json
-from ganger.domain.creation.quotas import hard_limits, quota_amounts
+from ganger.domain.creation.quotas import hard_limits, parse_quota_amounts
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import JobView
@@ -21,8 +21,11 @@ from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.read_kinds.objects import is_kind_read
 
 
-class CountExcess(NamedTuple):
-    """`quota` allows `hard` of `name`. Earlier jobs want `refused` more than are `used`."""
+class ExceededCountQuota(NamedTuple):
+    """An object count quota that a job would exceed: `quota` allows `hard` of `name`.
+
+    Earlier jobs want `refused` more than are `used`.
+    """
 
     quota: str
     name: str
@@ -34,7 +37,7 @@ class CountExcess(NamedTuple):
 
 def exceeded_object_quotas(
     before: State, now: State, job: JobView, quotas: Mapping[str, Json]
-) -> Iterator[CountExcess]:
+) -> Iterator[ExceededCountQuota]:
     """Yield the `quotas`, which are by name, that the objects of `job` would exceed.
 
     `before` is the cluster of which their status speaks.
@@ -56,12 +59,12 @@ def exceeded_object_quotas(
             if (hard := hard_limits(manifest).get(name)) is None:
                 continue
             seen = [key for key in before.read_objects.get(kind, ()) if key.startswith(f"{namespace}/")]
-            status = quota_amounts((manifest.get("status") or {}).get("used")).get(name, len(seen))
+            status = parse_quota_amounts((manifest.get("status") or {}).get("used")).get(name, len(seen))
             kept = max(status - sum(key not in now.read_objects.get(kind, ()) for key in seen), 0)
             total = kept + _count_added_objects(before, now, kind, namespace, arrival)
             if total + needed > hard:
                 used = min(total, max(hard, kept))
-                yield CountExcess(quota, name, hard, used, needed, total - used)
+                yield ExceededCountQuota(quota, name, hard, used, needed, total - used)
 
 
 def _count_added_objects(before: State, now: State, kind: str, namespace: str, arrival: int) -> int:
@@ -79,6 +82,6 @@ def _count_added_objects(before: State, now: State, kind: str, namespace: str, a
 def _object_counts_of_job(reader: JobReader, body: bytes) -> Mapping[str, int]:
     """Return the number of objects of each kind that a submitted job makes. Cached for later jobs."""
     try:
-        return reader.facts(json.decode(body)).makes
+        return reader.parse_job(json.decode(body)).makes
     except ValueError:  # its own answer says that it is not understood
         return {}

@@ -43,7 +43,7 @@ _POD_REFUSED: Final = re.compile(r'\b(?:pods "[^"]*" is forbidden|Pod "[^"]*" is
 
 
 class CreationRefusal(NamedTuple):
-    """What a controller `said`, the `code` of that cause, and the `words` taken from the message."""
+    """An API server's refusal of a Pod: the report, its cause `code`, and the `words` parsed from it."""
 
     code: str
     said: Quoted
@@ -54,13 +54,13 @@ class CreationRefusal(NamedTuple):
         """The name of the object that refuses or is missing; empty if the message has none."""
         return self.words.get("name", "")
 
-    def quantities(self, word: str) -> dict[str, str]:
+    def quota_quantities(self, word: str) -> dict[str, str]:
         """Return the amounts that a quota's message lists as `requested`, `used` or `limited`."""
         return dict(pair.split("=") for pair in self.words[word].split(",") if pair)
 
 
 def parse_creation_refusal(said: Quoted) -> CreationRefusal | None:
-    """Return None if an Event or a status is not about something that could not be created."""
+    """Parse why an object could not be created; None if the Event or status is about something else."""
     if not (_REASONS.fullmatch(said.reason) or _POD_REFUSED.search(said.message)):
         return None
     for code, pattern in _REFUSAL_PATTERNS:

@@ -6,14 +6,14 @@ from typing import Any
 from ganger.domain.creation.defaults import with_pod_defaults
 from ganger.domain.state.state import State
 from ganger.domain.workloads.creation.added_tolerations import added_tolerations
-from ganger.domain.workloads.read_kinds.objects import object_of, objects_of_kind
+from ganger.domain.workloads.read_kinds.objects import find_manifest, manifests_of_kind
 from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RUNTIME_CLASS
 
 
 def template_as_created(state: State, namespace: str, template: Mapping[str, Any]) -> dict[str, Any]:
-    """Return `with_admission_defaults`, plus the tolerations that the cluster is seen to add.
+    """Return `template` with the admission defaults and the tolerations that the cluster adds.
 
-    Raise as that does.
+    Raises ValueError if an amount is no quantity.
     """
     made = with_admission_defaults(state, namespace, template)
     if added := added_tolerations(state, made["spec"]):
@@ -27,6 +27,6 @@ def with_admission_defaults(state: State, namespace: str, template: Mapping[str,
     It looks at no Pod and no node. Raises ValueError if an amount is no quantity.
     """
     spec = template.get("spec") or {}
-    runtime_class = object_of(state, RUNTIME_CLASS, spec.get("runtimeClassName") or "")
-    limit_ranges = objects_of_kind(state, LIMIT_RANGE, namespace)
+    runtime_class = find_manifest(state, RUNTIME_CLASS, spec.get("runtimeClassName") or "")
+    limit_ranges = manifests_of_kind(state, LIMIT_RANGE, namespace)
     return {**template, "spec": with_pod_defaults(spec, limit_ranges, runtime_class)}

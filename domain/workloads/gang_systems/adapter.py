@@ -11,7 +11,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, ClassVar, NamedTuple
 
-from ganger.domain.state.objects import Rack
+from ganger.domain.state.objects import TopologyDomainRequest
 from ganger.domain.workloads.trimming.trimmed_objects import (
     Trimmed,
     TrimmedEvent,
@@ -34,7 +34,7 @@ class SubGroup(NamedTuple):
     parent: str | None = None
     minimum: int | None = None
     topology_key: str | None = None
-    preference: Rack | None = None
+    preference: TopologyDomainRequest | None = None
 
 
 class PodSet(NamedTuple):
@@ -46,7 +46,7 @@ class PodSet(NamedTuple):
 
 
 class ForeignGang(NamedTuple):
-    """A gang, which has the name of its object.
+    """A gang of another system, such as Volcano or Kueue. It has the name of its object.
 
     `minimum` is how many Pods it needs, or with `subgroups` how many of those right below it (None: all).
     `owners` are uids of objects whose Pods belong to it though they do not name it. `priority_class` is that
@@ -69,7 +69,7 @@ class ForeignGang(NamedTuple):
     not_judged: Sequence[str] = ()
     unplaceable: str = ""
     is_inferred: bool = False
-    preference: Rack | None = None
+    preference: TopologyDomainRequest | None = None
     task_minimums: Mapping[str, int] = {}
 
 
@@ -79,8 +79,8 @@ def gang_size_annotation(pod: TrimmedPod, annotation: str) -> int | None:
     return int(text) if re.fullmatch("[0-9]{1,9}", text) else None
 
 
-class Adapter(ABC):
-    """Reads the objects of one system."""
+class GangSystemAdapter(ABC):
+    """Reads the gangs of one other system, such as Volcano or Kueue."""
 
     system: ClassVar[str]
     """The name that people use for the system: `Volcano`."""

@@ -5,7 +5,7 @@ from typing import Any
 
 import msgspec
 
-from ganger.domain.workloads.gang_systems.adapter import Adapter, ForeignGang
+from ganger.domain.workloads.gang_systems.adapter import ForeignGang, GangSystemAdapter
 from ganger.domain.workloads.trimming.trimmed_objects import Trimmed, TrimmedMetadata, TrimmedPod
 
 
@@ -17,7 +17,7 @@ class _CoschedulingPodGroup(Trimmed):
     spec: _CoschedulingSpec = msgspec.field(default_factory=_CoschedulingSpec)
 
 
-class Coscheduling(Adapter):
+class Coscheduling(GangSystemAdapter):
     """A PodGroup with `minMember`. Its Pods name it in a label; its scheduler speaks through them alone.
 
     Once one Pod of a gang fits nowhere, the others are refused with a text that does not say why.

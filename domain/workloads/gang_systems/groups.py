@@ -23,8 +23,8 @@ ORIGINAL: Final = "ganger.dev/original"
 """Annotation: the object that a gang of another system is there, as JSON, if the log stores all."""
 
 
-class MadeGroup(NamedTuple):
-    """A group as the log will have it."""
+class TranslatedGroup(NamedTuple):
+    """A native PodGroup or CompositePodGroup that stands in the log for a gang of another system."""
 
     key: str
     manifest: dict[str, Any]
@@ -40,7 +40,7 @@ def to_native_groups(
     gang: ForeignGang,
     key_for: Callable[[str], str],
     original: str | None,
-) -> list[MadeGroup]:
+) -> list[TranslatedGroup]:
     """Translate `gang` into groups, parents first. `key_for` gives the key in the log for a name."""
     root = SubGroup(metadata.name, None, gang.minimum, gang.topology_key, gang.preference)
     parts = [SubGroup(each.name, each.parent or root.name, *each[2:]) for each in gang.subgroups]
@@ -77,7 +77,7 @@ def to_native_groups(
             "metadata": group_metadata,
             "spec": spec,
         }
-        groups.append(MadeGroup(key, manifest))
+        groups.append(TranslatedGroup(key, manifest))
     return groups
 
 

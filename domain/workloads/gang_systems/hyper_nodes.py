@@ -9,7 +9,7 @@ import msgspec
 from ganger.domain.kube.node_selectors import parse_selector, selects_labels
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_kinds.gang_queues import HYPER_NODE
-from ganger.domain.workloads.read_kinds.objects import objects_of_kind
+from ganger.domain.workloads.read_kinds.objects import manifests_of_kind
 from ganger.domain.workloads.trimming.trimmed_objects import Trimmed
 
 
@@ -30,7 +30,7 @@ class _HyperSpec(Trimmed):
     tier_name: str = ""
 
 
-def hyper_node_domains(state: State, topology: Mapping[str, Any]) -> dict[str, str] | None:
+def hyper_node_by_node(state: State, topology: Mapping[str, Any]) -> dict[str, str] | None:
     """For each node, the largest HyperNode that the `networkTopology` of a gang allows.
 
     None if that is not known: a HyperNode is wrong or has no node, or there is none of that tier.
@@ -38,7 +38,7 @@ def hyper_node_domains(state: State, topology: Mapping[str, Any]) -> dict[str, s
     try:
         specs = {
             each["metadata"]["name"]: msgspec.convert(each.get("spec", {}), _HyperSpec)
-            for each in objects_of_kind(state, HYPER_NODE)
+            for each in manifests_of_kind(state, HYPER_NODE)
         }
         tiers = {each.tier_name: each.tier for each in specs.values()}
         highest = topology.get("highestTierAllowed", tiers.get(topology.get("highestTierName") or "-"))

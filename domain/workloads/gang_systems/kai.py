@@ -7,8 +7,8 @@ import msgspec
 
 from ganger.domain.gpus.fractions import FRACTION, MEMORY
 from ganger.domain.log.unchecked_names import sanitize_name
-from ganger.domain.state.objects import Rack
-from ganger.domain.workloads.gang_systems.adapter import Adapter, ForeignGang, SubGroup
+from ganger.domain.state.objects import TopologyDomainRequest
+from ganger.domain.workloads.gang_systems.adapter import ForeignGang, GangSystemAdapter, SubGroup
 from ganger.domain.workloads.reporters.kai import KAI_SCHEDULER
 from ganger.domain.workloads.trimming.trimmed_objects import (
     Trimmed,
@@ -36,9 +36,9 @@ class _KaiTopology(Trimmed):
     topology: str = ""
 
     @property
-    def preference(self) -> Rack | None:
+    def preference(self) -> TopologyDomainRequest | None:
         level = self.preferred_topology_level
-        return Rack(level, is_required=False, topology=self.topology) if level else None
+        return TopologyDomainRequest(level, is_required=False, topology=self.topology) if level else None
 
 
 class _KaiSubGroup(Trimmed):
@@ -72,7 +72,7 @@ class _KaiPodGroup(Trimmed):
     status: _KaiStatus = msgspec.field(default_factory=_KaiStatus)
 
 
-class Kai(Adapter):
+class Kai(GangSystemAdapter):
     """A PodGroup of KAI with `minMember`, or with `subGroups`, which can be a tree.
 
     Pods name the PodGroup in an annotation and their subgroup, which has no others below it, in a label.
@@ -106,7 +106,7 @@ class Kai(Adapter):
 
     def verdict_from_event(self, event: TrimmedEvent) -> ReportedVerdict | None:
         """Return that a gang is below its minimum, which no condition reports, or how often it was tried."""
-        match event.about.kind, event.reason:
+        match event.subject_ref.kind, event.reason:
             case "PodGroup", "NotReady":
                 return refusal_from_event(event, EVENT, KAI_SCHEDULER)
             case "PodGroup", "Unschedulable":

@@ -7,7 +7,12 @@ from typing import Any
 
 import msgspec
 
-from ganger.domain.workloads.gang_systems.adapter import Adapter, ForeignGang, PodSet, gang_size_annotation
+from ganger.domain.workloads.gang_systems.adapter import (
+    ForeignGang,
+    GangSystemAdapter,
+    PodSet,
+    gang_size_annotation,
+)
 from ganger.domain.workloads.trimming.trimmed_objects import (
     Trimmed,
     TrimmedCondition,
@@ -87,7 +92,7 @@ class _KueueWorkload(Trimmed):
     status: _KueueStatus = msgspec.field(default_factory=_KueueStatus)
 
 
-class Kueue(Adapter):
+class Kueue(GangSystemAdapter):
     """A Workload of Kueue, which needs quota for all its podSets.
 
     A Job has no Pods until its Workload is admitted. Pods without a job wait with a scheduling gate. They
@@ -156,7 +161,7 @@ class Kueue(Adapter):
 
     def verdict_from_event(self, event: TrimmedEvent) -> ReportedVerdict | None:
         """Return why there is no Workload for a Pod, or how often a Workload was not admitted."""
-        match event.about.kind, event.reason:
+        match event.subject_ref.kind, event.reason:
             case "Pod", "ErrWorkloadCompose":
                 return refusal_from_event(event, EVENT, _SCHEDULER)
             case "Workload", "Pending":

@@ -1,12 +1,12 @@
 """Gangs that two labels of their Pods declare, for which a cluster needs no CRD."""
 
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME, parse_gang_minimum
-from ganger.domain.workloads.gang_systems.adapter import Adapter, ForeignGang
+from ganger.domain.workloads.gang_systems.adapter import ForeignGang, GangSystemAdapter
 from ganger.domain.workloads.trimming.trimmed_objects import TrimmedPod
 
 
-class Labelled(Adapter):
-    """The Pods of a namespace with one name in their label. kube-scheduler starts them one by one."""
+class PodLabelGangAdapter(GangSystemAdapter):
+    """Reads gangs whose Pods share a name in a label. kube-scheduler starts them one by one."""
 
     system = "labels"
     schedules = False

@@ -1,10 +1,10 @@
 """LeaderWorkerSet without another scheduler."""
 
-from ganger.domain.workloads.gang_systems.adapter import Adapter, ForeignGang, gang_size_annotation
+from ganger.domain.workloads.gang_systems.adapter import ForeignGang, GangSystemAdapter, gang_size_annotation
 from ganger.domain.workloads.trimming.trimmed_objects import TrimmedPod
 
 
-class LeaderWorkerSet(Adapter):
+class LeaderWorkerSet(GangSystemAdapter):
     """A leader and its workers, known by their labels alone.
 
     Nothing starts them together: that is for Volcano or another scheduler, which then has a group of its own.

@@ -26,7 +26,7 @@ _IN_USE: Final = re.compile(
 
 
 class MissingQuota(NamedTuple):
-    """`missing` is how much more of `resource` a gang needs in `flavor`, in base units.
+    """The Kueue quota that a gang lacks: `missing` more of `resource` in `flavor`, in base units.
 
     `quota` is the most that its queue can get, with all that it may borrow, if the gang is larger than that.
     It is None if others use it.
@@ -39,7 +39,7 @@ class MissingQuota(NamedTuple):
 
     @property
     def text(self) -> str:
-        """`its queue can get at most 4 nvidia.com/gpu, it requests 6`."""
+        """The shortage as a clause: `its queue can get at most 4 nvidia.com/gpu, it requests 6`."""
         if self.quota is None:
             return (
                 f"quota for {self.resource} is in use, "
@@ -51,7 +51,7 @@ class MissingQuota(NamedTuple):
 
     @property
     def remedy_text(self) -> str:
-        """`raise the quota for nvidia.com/gpu in flavor h100 by 2`."""
+        """The remedy as an instruction: `raise the quota for nvidia.com/gpu in flavor h100 by 2`."""
         quota = f"raise the quota for {self.resource} in flavor {self.flavor}"
         return f"{quota} by {format_amount(self.resource, self.missing)}"
 

@@ -1,16 +1,23 @@
 """The systems whose gangs ganger reads."""
 
-from ganger.domain.workloads.gang_systems.adapter import Adapter
+from ganger.domain.workloads.gang_systems.adapter import GangSystemAdapter
 from ganger.domain.workloads.gang_systems.coscheduling import Coscheduling
 from ganger.domain.workloads.gang_systems.kai import Kai
 from ganger.domain.workloads.gang_systems.kueue import Kueue
-from ganger.domain.workloads.gang_systems.labelled import Labelled
+from ganger.domain.workloads.gang_systems.labelled import PodLabelGangAdapter
 from ganger.domain.workloads.gang_systems.leaderworkerset import LeaderWorkerSet
 from ganger.domain.workloads.gang_systems.volcano import Volcano
 from ganger.domain.workloads.trimming.trimmed_objects import TrimmedEvent
 from ganger.domain.workloads.trimming.verdicts import ReportedVerdict, kube_scheduler_event_verdict
 
-ADAPTERS: tuple[Adapter, ...] = (Volcano(), Coscheduling(), Kai(), Labelled(), Kueue(), LeaderWorkerSet())
+ADAPTERS: tuple[GangSystemAdapter, ...] = (
+    Volcano(),
+    Coscheduling(),
+    Kai(),
+    PodLabelGangAdapter(),
+    Kueue(),
+    LeaderWorkerSet(),
+)
 """A Pod that several of them know belongs to the gang of the first: it is the one that is scheduled."""
 
 _BY_KIND = {kind: adapter for adapter in ADAPTERS for kind in adapter.kinds}
@@ -18,16 +25,15 @@ _BY_SYSTEM = {adapter.system: adapter for adapter in ADAPTERS}
 _BY_SCHEDULER = {name: adapter for adapter in ADAPTERS for name in adapter.schedulers}
 
 
-def adapter_for_kind(api_group: str, kind: str) -> Adapter | None:
-    """The adapter for objects of this kind; None if they are no gangs."""
+def adapter_for_kind(api_group: str, kind: str) -> GangSystemAdapter | None:
     return _BY_KIND.get((api_group, kind))
 
 
-def adapter_for_system(system: str) -> Adapter | None:
+def adapter_for_system(system: str) -> GangSystemAdapter | None:
     return _BY_SYSTEM.get(system)
 
 
-def adapter_for_scheduler(name: str) -> Adapter | None:
+def adapter_for_scheduler(name: str) -> GangSystemAdapter | None:
     return _BY_SCHEDULER.get(name)
 
 

@@ -8,7 +8,7 @@ import msgspec
 
 from ganger.domain.kube.quantities import canonical_quantity, to_milli
 from ganger.domain.kube.resources import parse_amounts
-from ganger.domain.workloads.gang_systems.adapter import Adapter, ForeignGang, PodSet
+from ganger.domain.workloads.gang_systems.adapter import ForeignGang, GangSystemAdapter, PodSet
 from ganger.domain.workloads.trimming.trimmed_objects import (
     Quantity,
     Trimmed,
@@ -39,7 +39,7 @@ NETWORK_TOPOLOGY = "spec.networkTopology"
 
 _SCHEDULER = "volcano"
 _GANG_MESSAGE_PART = " tasks in gang unschedulable: "
-"""A part of the message of the plugin `parse_gang`: in a condition, and in an Event even when the gang
+"""A part of the message of Volcano's gang plugin: in a condition, and in an Event even when the gang
 starts.
 """
 
@@ -71,7 +71,7 @@ class _VolcanoPodGroup(Trimmed):
     status: _VolcanoStatus = msgspec.field(default_factory=_VolcanoStatus)
 
 
-class Volcano(Adapter):
+class Volcano(GangSystemAdapter):
     """A PodGroup of Volcano with `minMember`. Its Pods name it in an annotation.
 
     Volcano first lets a PodGroup into its queue (phase Inqueue), and creates the Pods of its own Jobs only
@@ -107,7 +107,7 @@ class Volcano(Adapter):
 
     def verdict_from_event(self, event: TrimmedEvent) -> ReportedVerdict | None:
         """Return why a PodGroup does not get into its queue, or how often one that did was tried."""
-        if event.about.kind != "PodGroup" or event.reason != "Unschedulable":
+        if event.subject_ref.kind != "PodGroup" or event.reason != "Unschedulable":
             return None
         if _GANG_MESSAGE_PART in event.text:
             return repeat_count_verdict(event, SCHEDULED, _SCHEDULER)

@@ -12,7 +12,7 @@ import msgspec
 
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.workloads.read_kinds.pod_templates import template_fields
-from ganger.domain.workloads.trimming.declaration import Fields, ReadKind, Value, fields, merged_fields
+from ganger.domain.workloads.trimming.declaration import FieldContent, Fields, ReadKind, fields, merged_fields
 
 JOB_KIND: Final = ReadKind(
     Kind(name="JobKind", group="ganger.dev", versions=("v1",), plural="jobkinds", namespaced=False),
@@ -110,7 +110,7 @@ class JobKind(_StrictStruct, frozen=True, kw_only=True):
     spec: JobKindSpec
 
     @property
-    def job_kind(self) -> Kind:
+    def declared_kind(self) -> Kind:
         plural, _, group = self.metadata.name.partition(".")
         spec = self.spec
         return Kind(
@@ -175,9 +175,9 @@ def retained_fields_of(spec: JobKindSpec) -> Fields:
     """Return the fields to which the paths of `spec` lead. Raises ValueError if a path breaks a rule."""
     retained: dict[str, Any] = {"status": {}}
     if spec.active_deadline_seconds:
-        retained["status"]["startTime"] = Value.PLAIN
+        retained["status"]["startTime"] = FieldContent.PLAIN
     if spec.phase:
-        retained["status"]["message"] = Value.TEXT
+        retained["status"]["message"] = FieldContent.TEXT
     for field, path, start, value in _declared_paths(spec):
         try:
             own = _parse_path(path, field.rpartition(".")[2])
@@ -186,14 +186,14 @@ def retained_fields_of(spec: JobKindSpec) -> Fields:
                 raise ValueError("must begin with .spec or .status")
             if field.endswith(".name") and EACH_VALUE in steps:
                 raise ValueError("must be left out after .*, which could lead to text with secrets")
-            _add_field(retained, [step for step in steps if step != EACH_ITEM], value)
+            _add_retained_field(retained, [step for step in steps if step != EACH_ITEM], value)
         except ValueError as error:
             raise ValueError(f'{field}: Invalid value: "{path:.80}": {error}') from None
-    shared: Fields = _with_wildcards_shared(retained)
+    shared: Fields = _merge_wildcard_fields(retained)
     return shared
 
 
-def _declared_paths(spec: JobKindSpec) -> Iterator[tuple[str, str, Steps, Fields | Value | None]]:
+def _declared_paths(spec: JobKindSpec) -> Iterator[tuple[str, str, Steps, Fields | FieldContent | None]]:
     """Yield each field that has a path: its name, its path, where that starts, and what is retained there."""
     for index, role in enumerate(spec.roles):
         place, start = f"spec.roles[{index}]", split_path(role.path.removeprefix(ROOT))
@@ -202,19 +202,19 @@ def _declared_paths(spec: JobKindSpec) -> Iterator[tuple[str, str, Steps, Fields
             parts = template_fields(()).items()
             yield from ((f"{place}.template", f".{name}", start, inner) for name, inner in parts)
         else:
-            yield f"{place}.template", role.template, start, Value.POD_TEMPLATE
+            yield f"{place}.template", role.template, start, FieldContent.POD_TEMPLATE
         of_role = (
             ("replicas", role.replicas, _NO_TEXT),
             ("minReplicas", role.min_replicas, _NO_TEXT),
-            ("name", role.name, Value.NAME),
+            ("name", role.name, FieldContent.NAME),
         )
         yield from ((f"{place}.{field}", path, start, value) for field, path, value in of_role if path)
     of_job = (
         ("minimum", spec.minimum, _NO_TEXT),
         ("suspend", spec.suspend, _NO_TEXT),
         ("activeDeadlineSeconds", spec.active_deadline_seconds, _NO_TEXT),
-        ("managedBy", spec.managed_by, Value.NAME),
-        ("phase", spec.phase, Value.PLAIN),
+        ("managedBy", spec.managed_by, FieldContent.NAME),
+        ("phase", spec.phase, FieldContent.PLAIN),
     )
     yield from ((f"spec.{field}", path, (), value) for field, path, value in of_job if path)
 
@@ -236,26 +236,30 @@ def _parse_path(path: str, field: str) -> Steps:
     return steps
 
 
-def _add_field(kept: dict[str, Any], steps: list[str], value: Fields | Value | None) -> None:
+def _add_retained_field(kept: dict[str, Any], steps: list[str], value: Fields | FieldContent | None) -> None:
     """Retain `value` at `steps`. With None, that is an object whose fields other paths add."""
     *above, last = steps
     for step in steps if value is None else above:
         inner = kept.setdefault(step, {})
-        if isinstance(inner, Value) or any(inner is end for end in (_NO_TEXT, *template_fields(()).values())):
+        if isinstance(inner, FieldContent) or any(
+            inner is end for end in (_NO_TEXT, *template_fields(()).values())
+        ):
             raise ValueError(f"must not lead into {step}, at which another path ends")
         kept = inner
     if value is not None and kept.setdefault(last, value) is not value:
         raise ValueError(f"another path reads {last} in another way")
 
 
-def _with_wildcards_shared(kept: Any) -> Any:
+def _merge_wildcard_fields(kept: Any) -> Any:
     """Give a field that is named beside `*` what `*` retains, since a log looks for the name first.
 
     For the same reason, `*` retains nothing of the fields in `_NEVER_ROLES`.
     """
-    if isinstance(kept, Value) or not (shared := kept.get(EACH_VALUE, {})):
+    if isinstance(kept, FieldContent) or not (shared := kept.get(EACH_VALUE, {})):
         return (
-            kept if isinstance(kept, Value) else {name: _with_wildcards_shared(kept[name]) for name in kept}
+            kept
+            if isinstance(kept, FieldContent)
+            else {name: _merge_wildcard_fields(kept[name]) for name in kept}
         )
-    found = {name: _with_wildcards_shared(merged_fields(shared, each)) for name, each in kept.items()}
+    found = {name: _merge_wildcard_fields(merged_fields(shared, each)) for name, each in kept.items()}
     return found | dict.fromkeys(_NEVER_ROLES, _NO_TEXT)

@@ -9,7 +9,7 @@ from copy import deepcopy
 from typing import Any, Final, NamedTuple
 
 from ganger.domain.kube.kinds import POD_GROUP, WORKLOAD, Kind
-from ganger.domain.workloads.jobs.manifests import Section, name_spec_and_status
+from ganger.domain.workloads.jobs.manifests import ManifestSection, name_spec_and_status
 from ganger.domain.workloads.trimming.declaration import fields
 
 GROUP_TEMPLATE: Final = "scheduling.k8s.io/group-template-name"
@@ -28,21 +28,21 @@ _TEMPLATE_SUFFIX: Final = "-pgt-0"
 _LONGEST_LABEL: Final = 63
 
 
-class OwnGang(NamedTuple):
-    """`objects` are in the order of their creation. `pod_spec` is added to the spec of each Pod."""
+class JobGangObjects(NamedTuple):
+    """The Workload and PodGroup of a Job, in creation order, and the `pod_spec` added to each Pod."""
 
     objects: tuple[dict[str, Any], ...]
     pod_spec: dict[str, Any]
 
 
-def build_job_gang(job: Mapping[str, Any]) -> OwnGang | None:
+def build_job_gang(job: Mapping[str, Any]) -> JobGangObjects | None:
     """Return the Workload and PodGroup that the controller makes of a Job's `spec.scheduling`, or None.
 
     The hashes in the names are not the controller's. The PodGroup names the PriorityClass of the Pods, and
     lacks the `priority` that admission finds for it. Raises ValueError, with field and rule.
     """
     name, spec, _ = name_spec_and_status(job)
-    metadata = Section(job).at("metadata")
+    metadata = ManifestSection(job).at("metadata")
     if not uses_spec_scheduling(job):
         return None
     scheduling, minimum = spec.at("scheduling"), gang_minimum(spec)
@@ -68,12 +68,12 @@ def build_job_gang(job: Mapping[str, Any]) -> OwnGang | None:
     }
     second = _manifest_without_spec(POD_GROUP, group, metadata, [dict(by_job), by_workload])
     second["spec"] = {"workloadRef": {"workloadName": workload, "templateName": template}, **terms}
-    return OwnGang((first, second), {"schedulingGroup": {"podGroupName": group}})
+    return JobGangObjects((first, second), {"schedulingGroup": {"podGroupName": group}})
 
 
 def uses_spec_scheduling(job: Mapping[str, Any]) -> bool:
     """Whether the PodGroup of a Job follows its `spec.scheduling`."""
-    whole = Section(job)
+    whole = ManifestSection(job)
     return (
         whole.at("spec").fields.get("scheduling") is not None
         and whole.at("spec", "template", "spec").fields.get("schedulingGroup") is None
@@ -81,7 +81,7 @@ def uses_spec_scheduling(job: Mapping[str, Any]) -> bool:
     )
 
 
-def gang_minimum(spec: Section) -> int | None:
+def gang_minimum(spec: ManifestSection) -> int | None:
     """The minCount of the Job with this `spec`, which is its parallelism by default; None without a gang."""
     policy = spec.at("scheduling", "schedulingPolicy")
     if policy.fields.get("gang") is None:
@@ -93,7 +93,7 @@ def gang_minimum(spec: Section) -> int | None:
 
 
 def _manifest_without_spec(
-    kind: Kind, name: str, job: Section, owners: list[dict[str, Any]]
+    kind: Kind, name: str, job: ManifestSection, owners: list[dict[str, Any]]
 ) -> dict[str, Any]:
     """Build an object with `owners`. `job` is the metadata of the Job."""
     metadata = {

@@ -12,9 +12,9 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.makers import Makers, ManifestsAt
-from ganger.domain.workloads.jobs.ownership import JobNode, Ownership, ownership_in
-from ganger.domain.workloads.jobs.pods_of_jobs import pods_made_by_ganger, roles_still_missing
+from ganger.domain.workloads.jobs.owner_lookup import ManifestsAt, OwnerLookup
+from ganger.domain.workloads.jobs.ownership import JobNode, OwnershipIndex, ownership_index_for
+from ganger.domain.workloads.jobs.pods_of_jobs import filter_simulated_pods, roles_still_missing
 from ganger.domain.workloads.jobs.reader import JobChild, JobPart, JobReader, PodRole, is_active
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.jobs.unchecked_fields import unchecked_clauses
@@ -24,7 +24,7 @@ __all__ = ["JobPart", "JobView"]
 
 
 class JobView(NamedTuple):
-    """The subject of a question, which is `ref`: a job, or else a group or a Pod.
+    """A job, a group or a Pod (`ref`) with its objects, Pods and groups, as the checks see it.
 
     `parts` begin with the object that its user edits; a single Pod has none. `pods` are all that exist, also
     those that have ended. `groups` are the roots of their trees. `wanted` is how many Pods it wants now, and
@@ -42,8 +42,7 @@ class JobView(NamedTuple):
     missing: tuple[PodRole, ...] = ()
 
     @property
-    def replicas(self) -> int | None:
-        """The number of wanted Pods, without the surge of a rolling update."""
+    def replicas_without_surge(self) -> int | None:
         facts = self.parts[0].facts if self.parts else None
         if facts is None or facts.rolling is None or self.wanted is None:
             return self.wanted
@@ -51,7 +50,6 @@ class JobView(NamedTuple):
 
     @property
     def pending(self) -> list[Pod]:
-        """The Pods that wait for a node."""
         return [pod for pod in self.pods if pod.node is None and not pod.terminal]
 
     @property
@@ -60,11 +58,11 @@ class JobView(NamedTuple):
         return [pod for pod in self.pods if pod.bound_to is not None and not pod.terminal]
 
 
-def view_of(state: State, manifests_at: ManifestsAt, ref: Ref, makers: Makers | None = None) -> JobView:
+def view_of(state: State, manifests_at: ManifestsAt, ref: Ref, makers: OwnerLookup | None = None) -> JobView:
     """The view of a job, a group or a Pod. `makers` remember what they have read, also for other States."""
     if ref.kind == POD.name:
         return JobView(ref, pods=(state.pods[ref.key],), wanted=1, needed=1)
-    ownership = ownership_in(state, makers or Makers(manifests_at, {}), ref.namespace)
+    ownership = ownership_index_for(state, makers or OwnerLookup(manifests_at, {}), ref.namespace)
     if ref.kind in (POD_GROUP.name, COMPOSITE_POD_GROUP.name):
         return _view_of_group(state, ownership, ref)
     node = ownership.jobs.get(ref)
@@ -81,7 +79,7 @@ def root_group_of(state: State, record: Pod | Group) -> Group | None:
 
 def _view_of_job(state: State, node: JobNode) -> JobView:
     parts: dict[JobNode, JobPart] = {}
-    top, pods, lacking = _collect_parts(state, node, parts)
+    top, pods, lacking = _collect_job_parts(state, node, parts)
     owned = (record for each in parts for record in each.records if isinstance(record, Group))
     members = {pod.group: pod for pod in pods}.values()
     if pods:  # the basic group of a Job is left empty if its Pods declare a gang
@@ -103,11 +101,11 @@ def _view_of_job(state: State, node: JobNode) -> JobView:
     return view._replace(needed=min(wanted, needed))
 
 
-def _collect_parts(state: State, node: JobNode, parts: dict[JobNode, JobPart]) -> JobChild:
+def _collect_job_parts(state: State, node: JobNode, parts: dict[JobNode, JobPart]) -> JobChild:
     """Return `node` with the Pods that it has and lacks. Add it, and its current children, to `parts`."""
-    part = parts[node] = _read_part(state, node)
+    part = parts[node] = _read_job_part(state, node)
     reader = part.reader
-    children = every = [_collect_parts(state, child, parts) for child in node.children]
+    children = every = [_collect_job_parts(state, child, parts) for child in node.children]
     if reader is not None:
         children = list(reader.current_children(every))
         current = {child.part.ref for child in children}
@@ -118,8 +116,8 @@ def _collect_parts(state: State, node: JobNode, parts: dict[JobNode, JobPart]) -
     pods += (pod for child in children for pod in child.pods)
     if reader is None or part.manifest is None or part.facts is None:
         return JobChild(part, pods, None)
-    made = pods_made_by_ganger(each for each in node.records if isinstance(each, Pod))
-    keys = {pod.key for pod in made}
+    simulated = filter_simulated_pods(each for each in node.records if isinstance(each, Pod))
+    keys = {pod.key for pod in simulated}
     real = [pod for pod in pods if pod.key not in keys]
     try:
         missing = (
@@ -128,9 +126,9 @@ def _collect_parts(state: State, node: JobNode, parts: dict[JobNode, JobPart]) -
     except ValueError as error:
         parts[node] = part._replace(facts=None, problem=str(error))
         return JobChild(parts[node], pods, None)
-    if missing and made:
+    if missing and simulated:
         missing = roles_still_missing(
-            missing, [pod for pod in made if is_active(pod) or pod.phase == "Succeeded"]
+            missing, [pod for pod in simulated if is_active(pod) or pod.phase == "Succeeded"]
         )
     return JobChild(part, pods, None if missing is None else [role for role in missing if role.number > 0])
 
@@ -140,7 +138,7 @@ def _reader_of(state: State, node: JobNode) -> JobReader | None:
     return readers[kind] if kind in readers or node.read is not None else None
 
 
-def _read_part(state: State, node: JobNode) -> JobPart:
+def _read_job_part(state: State, node: JobNode) -> JobPart:
     reader = _reader_of(state, node)
     if reader is None:
         return JobPart(node.ref, node.owner.uid, problem="it was not read")
@@ -155,8 +153,8 @@ def _read_part(state: State, node: JobNode) -> JobPart:
     if version and any(known) and version not in known:
         doubt = f"its version {version} is unknown, and was read as {known[0]}"
     try:
-        whole = manifest if node.children else reader.with_named_objects(manifest, state)
-        facts = reader.facts(whole)
+        whole = manifest if node.children else reader.with_referenced_objects(manifest, state)
+        facts = reader.parse_job(whole)
         facts = facts._replace(unchecked=(*unchecked_clauses(whole), *facts.unchecked))
         return part._replace(manifest=whole, facts=facts, problem=doubt)
     except ValueError as error:
@@ -169,18 +167,18 @@ def _spare_pod_count(state: State, view: JobView) -> int:
     A minimum of 1 makes no gang: Volcano gives such a group to every Deployment and Job.
     """
     sizes = Counter(pod.group for pod in view.pods if is_active(pod))
-    leaves = [leaf for root in view.groups for leaf in state.leaves_of(root.kind, root.key)]
+    leaves = [leaf for root in view.groups for leaf in state.leaf_group_keys(root.kind, root.key)]
     if len(leaves) == 1:
         sizes[leaves[0]] += sum(role.number for role in view.missing)
     gangs = (state.groups[leaf] for leaf in leaves if leaf in state.groups)
     return sum(max(0, sizes[gang.key] - gang.min_count) for gang in gangs if gang.min_count > 1)
 
 
-def _view_of_group(state: State, ownership: Ownership, ref: Ref) -> JobView:
+def _view_of_group(state: State, ownership: OwnershipIndex, ref: Ref) -> JobView:
     """Build the view of a group, with the parts of the job whose only gang it is."""
-    group = state.groups_of(ref.kind)[ref.key]
+    group = state.groups_of_kind(ref.kind)[ref.key]
     pods = tuple(
-        pod for leaf in state.leaves_of(ref.kind, ref.key) for pod in ownership.members.get(leaf, ())
+        pod for leaf in state.leaf_group_keys(ref.kind, ref.key) for pod in ownership.members.get(leaf, ())
     )
     records: Sequence[Pod | Group] = pods or (group,)
     for node in _common_owners(ownership, records):
@@ -190,7 +188,7 @@ def _view_of_group(state: State, ownership: Ownership, ref: Ref) -> JobView:
     return JobView(ref, pods=pods, groups=(group,))
 
 
-def _common_owners(ownership: Ownership, records: Iterable[Pod | Group]) -> list[JobNode]:
+def _common_owners(ownership: OwnershipIndex, records: Iterable[Pod | Group]) -> list[JobNode]:
     """The jobs that own all of `records`, the highest first."""
     nodes = {ownership.node_of.get(record.subject) for record in records}
     first, *others = ([] if node is None else node.owner_chain for node in nodes)

@@ -24,28 +24,27 @@ def format_path(path: FieldPath) -> str:
     return "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in path).removeprefix(".")
 
 
-class Section(NamedTuple):
-    """The object at `path` of a manifest. Its methods raise ValueError with field, value and rule."""
+class ManifestSection(NamedTuple):
+    """A nested object of a manifest, at `path`, with typed getters that raise ValueError on bad values."""
 
     fields: Mapping[str, Any]
     path: FieldPath = ()
 
-    def at(self, *names: str) -> "Section":
+    def at(self, *names: str) -> "ManifestSection":
         """Return the nested object at `names`; an empty one if it is left out."""
         found = self
         for name in names:
-            found = Section(found._typed_field(name, dict) or {}, (*found.path, name))
+            found = ManifestSection(found._typed_field(name, dict) or {}, (*found.path, name))
         return found
 
-    def items_of(self, name: str) -> list["Section"]:
+    def items_of(self, name: str) -> list["ManifestSection"]:
         """Return the objects of the list `name`."""
         items = self._typed_field(name, list) or []
         if not all(isinstance(item, dict) for item in items):
             raise ValueError(f"{format_path((*self.path, name))}: Invalid value: must be a list of objects")
-        return [Section(item, (*self.path, name, index)) for index, item in enumerate(items)]
+        return [ManifestSection(item, (*self.path, name, index)) for index, item in enumerate(items)]
 
-    def required_items(self, name: str) -> list["Section"]:
-        """Return the objects of the list `name`, which must not be empty."""
+    def required_items(self, name: str) -> list["ManifestSection"]:
         if not (items := self.items_of(name)):
             raise ValueError(f"{format_path((*self.path, name))}: Required value")
         return items
@@ -75,7 +74,7 @@ class Section(NamedTuple):
         """The path of a field if it is 0, else an empty one."""
         return (*self.path, name) if self.number(name, None) == 0 else ()
 
-    def other_manager(self, *usual: str) -> str:
+    def unusual_managed_by(self, *usual: str) -> str:
         """Return `managedBy`; empty if that names a `usual` controller."""
         named = self.text("managedBy")
         return "" if named in usual else named
@@ -100,7 +99,7 @@ class Section(NamedTuple):
         since = self.time(time) or 0
         return Quoted(by=by, reason=reason, message=message, since=since, last=since)
 
-    def pod_role(
+    def build_pod_role(
         self,
         name: str,
         number: int,
@@ -128,6 +127,6 @@ class Section(NamedTuple):
         return value
 
 
-def name_spec_and_status(manifest: Mapping[str, Any]) -> tuple[str, Section, Section]:
-    whole = Section(manifest)
+def name_spec_and_status(manifest: Mapping[str, Any]) -> tuple[str, ManifestSection, ManifestSection]:
+    whole = ManifestSection(manifest)
     return whole.at("metadata").text("name"), whole.at("spec"), whole.at("status")

@@ -23,10 +23,11 @@ _UNKNOWN: Final = "?"
 _TRUE: Final = ("1", "t", "true")
 
 
-class Operator(NamedTuple):
-    """`named` is a pattern for its names. One of its `flags` lists its namespaces, or else its `variable`.
+class OperatorSignature(NamedTuple):
+    """The way to recognize an operator's Deployment, and to read which namespaces it watches.
 
-    With the flag `overruled_by`, they are chosen by something that ganger does not read.
+    `named` is a pattern for its names. One of its `flags` lists its namespaces, or else its `variable`. With
+    the flag `overruled_by`, they are chosen by something that ganger does not read.
     """
 
     named: str
@@ -38,21 +39,23 @@ class Operator(NamedTuple):
         return re.search(rf"\b(?:{self.named})\b", name) is not None
 
 
-_ARGO: Final = Operator("workflow-controller", ("managed-namespace",), "ARGO_MANAGED_NAMESPACE")
-_ANY_OTHER: Final = Operator("", ("watch-namespace", "watch-namespaces"), "WATCH_NAMESPACE")
+_ARGO: Final = OperatorSignature("workflow-controller", ("managed-namespace",), "ARGO_MANAGED_NAMESPACE")
+_ANY_OTHER: Final = OperatorSignature("", ("watch-namespace", "watch-namespaces"), "WATCH_NAMESPACE")
 
-OPERATORS: Final[Mapping[str, Operator]] = {
-    "appwrapper-controller": Operator("appwrapper|codeflare-operator"),
-    "jobset-controller": Operator("jobset"),
-    "kuberay-operator": Operator("(?:kube)?ray-operator", ("watch-namespace",), overruled_by="config"),
-    "lws-controller": Operator("lws"),
-    "mpi-operator": Operator("mpi-operator", ("namespace",), "KUBEFLOW_NAMESPACE"),
-    "spark-operator": Operator(
+OPERATORS: Final[Mapping[str, OperatorSignature]] = {
+    "appwrapper-controller": OperatorSignature("appwrapper|codeflare-operator"),
+    "jobset-controller": OperatorSignature("jobset"),
+    "kuberay-operator": OperatorSignature(
+        "(?:kube)?ray-operator", ("watch-namespace",), overruled_by="config"
+    ),
+    "lws-controller": OperatorSignature("lws"),
+    "mpi-operator": OperatorSignature("mpi-operator", ("namespace",), "KUBEFLOW_NAMESPACE"),
+    "spark-operator": OperatorSignature(
         "spark-?operator", ("namespace", "namespaces"), overruled_by="namespace-selector"
     ),
-    "training-operator": Operator("training-operator", ("namespace",), "KUBEFLOW_NAMESPACE"),
-    "trainjob-controller": Operator("trainer-controller"),
-    "vc-controller-manager": Operator("volcano-controllers?|vc-controller"),
+    "training-operator": OperatorSignature("training-operator", ("namespace",), "KUBEFLOW_NAMESPACE"),
+    "trainjob-controller": OperatorSignature("trainer-controller"),
+    "vc-controller-manager": OperatorSignature("volcano-controllers?|vc-controller"),
     "workflow-controller": _ARGO,
 }
 """By `JobReader.controller`, which several kinds can share. Another operator has that as its name."""
@@ -89,7 +92,7 @@ def watched_namespaces(name: str, text: bytes | msgspec.Raw) -> dict[str, Any]:
     operator = next(
         (each for each in OPERATORS.values() if each.flags and each.matches_name(name)), _ANY_OTHER
     )
-    values = [value for each in containers for value in _namespace_settings(operator, each, home)]
+    values = [value for each in containers for value in _watch_namespace_values(operator, each, home)]
     if not values:
         return {WATCHED: []} if operator is not _ANY_OTHER and _are_all_settings_visible(containers) else {}
     names = sorted({each.strip(' "') for value in values for each in value.split(",")})
@@ -104,7 +107,7 @@ def _are_all_settings_visible(containers: Sequence[_Container]) -> bool:
     return bool(words) and "-c" not in words and not any(each.env_from for each in containers)
 
 
-def _namespace_settings(operator: Operator, container: _Container, home: str) -> list[str]:
+def _watch_namespace_values(operator: OperatorSignature, container: _Container, home: str) -> list[str]:
     """The values that choose the namespaces, as they are written."""
     variables = {each.name: _env_value(each, home) for each in container.env}
     words = [

@@ -43,7 +43,7 @@ _NAMED_ABOVE: Final = tuple(
 
 
 class OwnerRef(NamedTuple):
-    """An object in the namespace of what it owns. `qualified` is its kind, with the API group if known."""
+    """A reference to an owner in the same namespace. `qualified` is its kind, with its group if known."""
 
     qualified: str
     name: str
@@ -54,15 +54,15 @@ class OwnerRef(NamedTuple):
         return self.qualified.partition(".")[0]
 
 
-class Maker(NamedTuple):
+class OwnerMetadata(NamedTuple):
     """The `owners` of an object, its controller first, and those of its `labels` that name a job."""
 
     owners: tuple[OwnerRef, ...]
     labels: tuple[tuple[str, str], ...]
 
     @classmethod
-    def of(cls, metadata: Mapping[str, Any]) -> "Maker":
-        """A node is no owner: it only mirrors its static Pods."""
+    def from_metadata(cls, metadata: Mapping[str, Any]) -> "OwnerMetadata":
+        """Read the owners and job labels in `metadata`. A node is no owner: it only mirrors its Pods."""
         labels = metadata.get("labels") or {}
         references = sorted(
             metadata.get("ownerReferences") or (), key=lambda each: not each.get("controller")
@@ -80,7 +80,7 @@ class Maker(NamedTuple):
         kind, label = _LABELLED_ABOVE.get(owner.kind, ("", ""))
         return OwnerRef(kind, sanitize_name(labels[label])) if label in labels else None
 
-    def job_names(self, word: str) -> Iterator[str]:
+    def candidate_job_names(self, word: str) -> Iterator[str]:
         """The names of the jobs of one kind that may have made the object.
 
         `word` is from `normalize_kind`.
@@ -91,13 +91,13 @@ class Maker(NamedTuple):
             if owner.kind.lower() == ("job" if word == "vcjob" else word):
                 yield owner.name
             elif word in ("deployment", "cronjob") or (word, owner.kind) == ("rayjob", "RayCluster"):
-                above = (self.parent_by_labels(owner), *parents_by_name(owner))
+                above = (self.parent_by_labels(owner), *guess_parents_by_name(owner))
                 yield from (each.name for each in above if each and each.kind.lower() == word)
 
     def has_job_named(self, name: str) -> bool:
         """Whether a job of any kind with this name may have made the object."""
         words = {*_LABELS, "cronjob", "deployment", *(owner.kind.lower() for owner in self.owners)}
-        return any(name in self.job_names(word) for word in words)
+        return any(name in self.candidate_job_names(word) for word in words)
 
     def job_subject(self, namespace: str) -> str | None:
         """The job as people know it: `Job/default/llama`. None if nothing owns the object."""
@@ -117,7 +117,7 @@ def _parse_owner_reference(reference: Mapping[str, Any]) -> OwnerRef:
     )
 
 
-def parents_by_name(owner: OwnerRef) -> Iterator[OwnerRef]:
+def guess_parents_by_name(owner: OwnerRef) -> Iterator[OwnerRef]:
     """Yield the possible owners of `owner`, to judge by its name."""
     for below, kind, pattern in _NAMED_ABOVE:
         if below == owner.kind and (found := pattern.fullmatch(owner.name)):
@@ -126,7 +126,7 @@ def parents_by_name(owner: OwnerRef) -> Iterator[OwnerRef]:
 
 def owning_job_of(metadata: Mapping[str, Any]) -> str | None:
     """The job that made a Pod or a group, by its metadata alone: `Job/default/llama`."""
-    maker = Maker.of(metadata)
+    maker = OwnerMetadata.from_metadata(metadata)
     return maker.job_subject(metadata["namespace"]) if maker.owners else None
 
 

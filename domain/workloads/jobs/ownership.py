@@ -15,18 +15,18 @@ from ganger.domain.log.unchecked_names import sanitize_name, sanitize_owner_kind
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.makers import Makers
+from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.domain.workloads.jobs.owners import (
     VOLCANO_JOB,
-    Maker,
+    OwnerMetadata,
     OwnerRef,
+    guess_parents_by_name,
     normalize_kind,
-    parents_by_name,
 )
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.jobs.registry import READER_OF
-from ganger.domain.workloads.other_kinds import job_kinds_in
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
+from ganger.domain.workloads.undeclared_kinds import job_kinds_in
 
 _MAX_DEPTH: Final = 16
 """No real job has so many levels."""
@@ -55,7 +55,6 @@ class JobNode:
         return [self] if self.parent is None else [self, *self.parent.owner_chain]
 
     def subtree(self) -> Iterator["JobNode"]:
-        """Yield this node and all its descendants."""
         yield self
         for child in self.children:
             yield from child.subtree()
@@ -71,14 +70,14 @@ class OwnerChains:
         self,
         namespace: str,
         read: Callable[[tuple[str, str]], ReadObject | None],
-        maker_of: Callable[[str], Maker | None],
+        maker_of: Callable[[str], OwnerMetadata | None],
     ) -> None:
         self._namespace = namespace
         self._read = read
         self._maker_of = maker_of
         self._nodes: dict[tuple[str, str, bool], JobNode] = {}
 
-    def owning_job(self, maker: Maker, depth: int = 0) -> JobNode | None:
+    def owning_job(self, maker: OwnerMetadata, depth: int = 0) -> JobNode | None:
         """The job that owns an object. A Pod that owns others, as a Spark driver does, stands for its job."""
         owner = maker.owners[0] if maker.owners else None
         if depth > _MAX_DEPTH:
@@ -88,20 +87,20 @@ class OwnerChains:
         pod = None if owner is None else self._maker_of(f"{POD.name}/{self._namespace}/{owner.name}")
         if pod is not None and (node := self.owning_job(pod, depth + 1)) is not None:
             return node
-        labelled = Maker((), maker.labels)
+        labelled = OwnerMetadata((), maker.labels)
         for kind in READER_OF if maker.labels else ():
-            for name in labelled.job_names(normalize_kind(kind)):
+            for name in labelled.candidate_job_names(normalize_kind(kind)):
                 if self._read((kind, name)) and not self._is_orphan(maker):
                     return self._get_or_create_node(OwnerRef(kind, name), maker, depth)
         return None
 
-    def _is_orphan(self, maker: Maker) -> bool:
+    def _is_orphan(self, maker: OwnerMetadata) -> bool:
         """Whether an earlier Job with the name of a present one has left the object behind."""
         labels = dict(maker.labels)
         job = self._read(("Job.batch", labels.get(JOB_NAME, "")))
         return job is not None and job.uid not in (labels.get(JOB_UID, job.uid), job.key, "")
 
-    def _get_or_create_node(self, owner: OwnerRef, below: Maker, depth: int) -> JobNode:
+    def _get_or_create_node(self, owner: OwnerRef, below: OwnerMetadata, depth: int) -> JobNode:
         """The node of `owner`, with those above it. `below` is the maker of something that it owns."""
         if "." not in owner.qualified:
             kinds = (kind for kind in READER_OF if kind.startswith(f"{owner.kind}."))
@@ -124,16 +123,18 @@ class OwnerChains:
             parent.children.append(node)
         return node
 
-    def _find_parent(self, node: JobNode, below: Maker, depth: int) -> JobNode | None:
+    def _find_parent(self, node: JobNode, below: OwnerMetadata, depth: int) -> JobNode | None:
         if node.read is not None:
-            maker = Maker.of(node.read.manifest["metadata"])
+            maker = OwnerMetadata.from_metadata(node.read.manifest["metadata"])
             return self.owning_job(maker, depth) if maker.owners else None
-        named = (each for each in parents_by_name(node.owner) if self._read((each.qualified, each.name)))
+        named = (
+            each for each in guess_parents_by_name(node.owner) if self._read((each.qualified, each.name))
+        )
         above = below.parent_by_labels(node.owner) or next(named, None)
         return None if above is None else self._get_or_create_node(above, below, depth)
 
 
-class Ownership(OwnerChains):
+class OwnershipIndex(OwnerChains):
     """The jobs of a namespace as trees. `node_of` has the direct owner of each Pod and group, by subject.
 
     `refused` are the jobs that only an Event names, which says that they could not make a Pod.
@@ -143,30 +144,30 @@ class Ownership(OwnerChains):
         self,
         namespace: str,
         read: Mapping[tuple[str, str], ReadObject],
-        made: Mapping[str, "_MadeRecord"],
+        owned: Mapping[str, "_RecordWithOwners"],
         refused: Sequence[OwnerRef],
     ) -> None:
         self.node_of: dict[str, JobNode] = {}
         self.members: dict[str, list[Pod]] = {}
         """The Pods that name each PodGroup, also those that have ended."""
-        super().__init__(namespace, read.get, lambda pod: made[pod].maker if pod in made else None)
+        super().__init__(namespace, read.get, lambda pod: owned[pod].maker if pod in owned else None)
         for (kind, name), found in sorted(read.items()):
-            self._get_or_create_node(OwnerRef(kind, name, found.uid), Maker((), ()), 0)
-        self.add(made.values())
+            self._get_or_create_node(OwnerRef(kind, name, found.uid), OwnerMetadata((), ()), 0)
+        self.add(owned.values())
         known = {node.owner.uid for node in self._nodes.values()}
         for owner in refused:
             if owner.uid not in known:
-                self._get_or_create_node(owner, Maker((), ()), 0)
+                self._get_or_create_node(owner, OwnerMetadata((), ()), 0)
         self.jobs: dict[Ref, JobNode] = {}
         """An object that was read hides what is left of an earlier one with its name."""
         for node in sorted(self._nodes.values(), key=lambda each: each.read is None):
             self.jobs.setdefault(node.ref, node)
         self._maker_of = lambda _: None  # it would retain `made` in memory
 
-    def add(self, made: Iterable[tuple[Pod | Group, Maker]]) -> None:
+    def add(self, owned: Iterable[tuple[Pod | Group, OwnerMetadata]]) -> None:
         """File Pods and groups under their owners."""
-        direct: dict[Maker, JobNode | None] = {}
-        for record, maker in made:
+        direct: dict[OwnerMetadata, JobNode | None] = {}
+        for record, maker in owned:
             if isinstance(record, Pod) and record.group is not None:
                 self.members.setdefault(record.group, []).append(record)
             if maker not in direct:
@@ -176,18 +177,18 @@ class Ownership(OwnerChains):
                 self.node_of[record.subject] = node
 
 
-class _MadeRecord(NamedTuple):
+class _RecordWithOwners(NamedTuple):
     record: Pod | Group
-    maker: Maker
+    maker: OwnerMetadata
 
 
-class _Namespaces:
+class _ObjectsByNamespace:
     """The records and the objects of jobs in a State, by namespace, and the indexes that were asked for."""
 
     def __init__(self, state: State) -> None:
         self.records: dict[str, list[Pod | Group]] = defaultdict(list)
         self.read: dict[str, dict[tuple[str, str], ReadObject]] = defaultdict(dict)
-        self.indexes: dict[str, Ownership] = {}
+        self.indexes: dict[str, OwnershipIndex] = {}
         self.filed = _records_by_kind(state)
         for record in chain(*self.filed):
             self.records[record.namespace].append(record)
@@ -209,11 +210,11 @@ def _records_by_kind(state: State) -> list[list[Pod | Group]]:
     return [list(kind.values()) for kind in (state.composites, state.groups, state.pods)]
 
 
-_namespaces: Final = once_per_state(_Namespaces)
+_namespaces: Final = once_per_state(_ObjectsByNamespace)
 
 
 @contextmanager
-def preserve_ownership_index(state: State, makers: Makers, events: Iterable[Payload]) -> Iterator[None]:
+def preserve_ownership_index(state: State, makers: OwnerLookup, events: Iterable[Payload]) -> Iterator[None]:
     """Preserve the index of a copy of a cluster, while its `state` gets the `events` of a job it has read.
 
     If they only add objects, those are filed, so that many jobs do not cost one index each. No other thread
@@ -229,17 +230,17 @@ def preserve_ownership_index(state: State, makers: Makers, events: Iterable[Payl
         for record in (record for before, after in kinds for record in after[len(before) :]):
             namespaces.records[record.namespace].append(record)
             if record.namespace in namespaces.indexes:
-                namespaces.indexes[record.namespace].add(makers.with_makers([record]))
-        state.cached(_Namespaces, state.position, lambda: namespaces)
+                namespaces.indexes[record.namespace].add(makers.pair_with_owners([record]))
+        state.cached(_ObjectsByNamespace, state.position, lambda: namespaces)
 
 
-def ownership_in(state: State, makers: Makers, namespace: str) -> Ownership:
-    """The index of a namespace. Only the manifests of that namespace are read for it."""
+def ownership_index_for(state: State, makers: OwnerLookup, namespace: str) -> OwnershipIndex:
+    """Return the index of the jobs of `namespace` with their Pods. It reads no other manifests."""
     namespaces = _namespaces(state)
     if namespace not in namespaces.indexes:
-        made = makers.with_makers(namespaces.records.get(namespace, ()))
-        by_subject = {record.subject: _MadeRecord(record, maker) for record, maker in made}
-        namespaces.indexes[namespace] = Ownership(
+        made = makers.pair_with_owners(namespaces.records.get(namespace, ()))
+        by_subject = {record.subject: _RecordWithOwners(record, maker) for record, maker in made}
+        namespaces.indexes[namespace] = OwnershipIndex(
             namespace,
             namespaces.read.get(namespace, {}),
             by_subject,

@@ -10,7 +10,7 @@ from ganger.domain.errors import BadRequest
 from ganger.domain.kube.uids import uid_for_name
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.reader import (
-    ExclusiveDomains,
+    ExclusivePlacement,
     JobFacts,
     JobReader,
     PodNaming,
@@ -47,9 +47,9 @@ def manifest_name(manifest: Mapping[str, Any]) -> str:
 
 
 def read_job_facts(reader: JobReader, manifest: Mapping[str, Any]) -> JobFacts:
-    """Return the facts of a job. Raise BadRequest if `manifest` is no valid job."""
+    """Parse the roles, minimum and status of a job. Raise BadRequest if it is invalid."""
     try:
-        return reader.facts(manifest)
+        return reader.parse_job(manifest)
     except ValueError as error:
         raise BadRequest(f'{manifest["kind"]} "{manifest_name(manifest)}" is invalid: {error}') from error
 
@@ -82,14 +82,13 @@ def expand_job_to_pods(manifest: dict[str, Any]) -> list[dict[str, Any]]:
         prefix = (
             f"{manifest_name(manifest)}-{role.name.lower()}" if len(roles) > 1 else manifest_name(manifest)
         )
-        for index, pod in enumerate(maker.pods_of(role, role.template or {})):
+        for index, pod in enumerate(maker.make_pods_for_role(role, role.template or {})):
             pod["metadata"]["name"] = f"{prefix}-{index}"  # stored clusters have Pods under these names
             pods.append(deepcopy(pod))
     return pods
 
 
 def roles_in_creation_order(roles: Iterable[PodRole], facts: JobFacts | None) -> list[PodRole]:
-    """Sort the `roles` of a job as its controller creates their Pods."""
     later = facts.order.later if facts and facts.order and not facts.order.needs_only_node else ()
     return sorted(roles, key=lambda role: role.name in later)
 
@@ -106,7 +105,7 @@ class PodMaker:
         self._name, self._metadata, self._present, self._taken = name, metadata, present, taken
         self._names: set[str] = set()
 
-    def pods_of(self, role: PodRole, template: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
+    def make_pods_for_role(self, role: PodRole, template: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
         """Yield the Pods of `role` from `template`. They share parts of it, so do not change them."""
         metadata = template.get("metadata") or {}
         placed = with_domain_affinity(role.domains, metadata.get("labels") or {}, template.get("spec") or {})
@@ -153,7 +152,7 @@ class PodMaker:
         return name
 
 
-def pods_made_by_ganger(pods: Iterable[Pod]) -> list[Pod]:
+def filter_simulated_pods(pods: Iterable[Pod]) -> list[Pod]:
     """Return those of `pods` that have the label MADE_FOR_ROLE."""
     return [pod for pod in pods if any(label == MADE_FOR_ROLE for label, _ in pod.labels)]
 
@@ -168,7 +167,7 @@ def roles_still_missing(missing: Sequence[PodRole], made: Sequence[Pod]) -> list
 
 
 def with_domain_affinity(
-    domains: ExclusiveDomains | None, labels: Mapping[str, str], spec: Mapping[str, Any]
+    domains: ExclusivePlacement | None, labels: Mapping[str, str], spec: Mapping[str, Any]
 ) -> Iterator[tuple[Mapping[str, str], Mapping[str, Any]]]:
     """Yield the labels and the spec of each missing Pod of a role, with its unit's affinity, without end.
 

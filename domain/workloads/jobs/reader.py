@@ -12,7 +12,7 @@ from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.operators import OPERATORS, Operator
+from ganger.domain.workloads.jobs.operators import OPERATORS, OperatorSignature
 from ganger.domain.workloads.trimming.declaration import ReadKind
 
 UNKNOWN_CONTROLLER: Final = "its controller"
@@ -21,8 +21,8 @@ FieldPath = tuple[str | int, ...]
 """The path of a field of an object: `("spec", "template")`."""
 
 
-class ExclusiveDomains(NamedTuple):
-    """Pods with the same value of `label` form a `unit`, which has one domain of `topology` to itself.
+class ExclusivePlacement(NamedTuple):
+    """Exclusive placement: Pods with one value of `label`, a `unit`, have a `topology` domain alone.
 
     A unit has `size` Pods of the role. `begun` are the units that exist, each with how many it lacks.
     The other units of one `family` get values that begin with that. With a `priority_label`, only units of
@@ -64,7 +64,7 @@ class PodRole(NamedTuple):
     template: Mapping[str, Any] | None
     path: FieldPath = ()
     marks: tuple[tuple[str, str], ...] = ()
-    domains: ExclusiveDomains | None = None
+    domains: ExclusivePlacement | None = None
     naming: PodNaming | None = None
 
 
@@ -113,7 +113,7 @@ class RollingUpdateLimits(NamedTuple):
 
 
 class JobFacts(NamedTuple):
-    """The facts that a reader takes from the object of a job.
+    """A job's Pod roles, minimum and status, parsed from its object, in one form for all kinds.
 
     - `roles`: the Pods that the job wants now, or would want if it were not suspended.
     - `minimum`: how many Pods are enough to start; None for all. `minimum_at` is the path of the field that
@@ -208,7 +208,7 @@ class JobPart(NamedTuple):
 
 
 class JobChild(NamedTuple):
-    """A part that another one has made, with its Pods and those that it lacks. None: that is not known."""
+    """A child object of a job, with its Pods and those that it lacks (None if that is unknown)."""
 
     part: JobPart
     pods: Sequence[Pod]
@@ -222,7 +222,7 @@ class JobReader(ABC):
     controller: str
 
     named_kinds: tuple[ReadKind, ...] = ()
-    """The kinds of the objects that a job names, and that `with_named_objects` reads."""
+    """The kinds of the objects that a job names, and that `with_referenced_objects` reads."""
 
     name_label: str = ""
     """The label by which Pods name such a job, which need not own them directly."""
@@ -297,26 +297,26 @@ class JobReader(ABC):
     """The objects that its user must delete before a change of its template starts it."""
 
     @abstractmethod
-    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
+    def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         """Parse a job's object. Raise ValueError, with field and rule, if it does not match its kind."""
 
     @property
-    def public_keys(self) -> tuple[str, ...]:
+    def unredacted_keys(self) -> tuple[str, ...]:
         """The keys of labels and annotations, and the names of controllers, that redaction preserves."""
         return (self.name_label, *self.public_labels, *self.managers, *self.declared.annotations)
 
-    def operator(self, manifest: Mapping[str, Any] | None) -> Operator | None:
+    def operator_signature(self, manifest: Mapping[str, Any] | None) -> OperatorSignature | None:
         """Return how its operator is named; None for a kind of Kubernetes, or if that is unknown."""
         if self.controller == UNKNOWN_CONTROLLER or "." not in self.declared.kind.group:
             return None
-        return OPERATORS.get(self.controller) or Operator(re.escape(self.controller))
+        return OPERATORS.get(self.controller) or OperatorSignature(re.escape(self.controller))
 
     def kueue_webhook_errors(self, manifest: Mapping[str, Any], queue: str) -> Iterable[FieldError]:
         """Return why Kueue's webhook refuses a job as its user wrote it. Its `queue` may be empty."""
         return ()
 
-    def with_named_objects(self, manifest: Mapping[str, Any], state: State) -> Mapping[str, Any]:
-        """Return a job that has no children yet, with what `facts` needs of the objects that it names."""
+    def with_referenced_objects(self, manifest: Mapping[str, Any], state: State) -> Mapping[str, Any]:
+        """Return a job that has no children yet, with what `parse_job` needs of the objects that it names."""
         return manifest
 
     def current_children(self, children: Sequence[JobChild]) -> Sequence[JobChild]:

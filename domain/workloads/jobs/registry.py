@@ -23,8 +23,8 @@ from ganger.domain.workloads.jobs.readers import (
     train_job,
     volcano,
 )
-from ganger.domain.workloads.jobs.readers.declared import DeclaredReader
-from ganger.domain.workloads.jobs.readers.general import GeneralReader, general_kind
+from ganger.domain.workloads.jobs.readers.declared import JobKindReader
+from ganger.domain.workloads.jobs.readers.general import GeneralReader, declare_generic_job_kind
 
 _WRAPPABLE: Final[tuple[JobReader, ...]] = (
     batch.BatchJobReader(),
@@ -50,32 +50,34 @@ READERS: Final[tuple[JobReader, ...]] = (
 )
 
 
-class Readers(dict[str, JobReader]):
-    """Readers by the name of their kind with its API group: `Job.batch`. For other names, `[]` is general."""
+class ReadersByKind(dict[str, JobReader]):
+    """Job readers by qualified kind, such as `Job.batch`. An unknown kind gets a `GeneralReader`."""
 
     def __missing__(self, name: str) -> JobReader:
         kind, _, group = name.partition(".")
-        return GeneralReader(general_kind(kind, group))
+        return GeneralReader(declare_generic_job_kind(kind, group))
 
 
-READER_OF: Final = Readers({reader.declared.name: reader for reader in READERS})
+READER_OF: Final = ReadersByKind({reader.declared.name: reader for reader in READERS})
 """The built-in kinds alone. Where there is a State, use `readers_in`."""
 
 
-def readers_with(declarations: Iterable[JobKind]) -> Readers:
+def readers_with(declarations: Iterable[JobKind]) -> ReadersByKind:
     """Return the built-in readers, and one for each of a user's `declarations`."""
-    own = {each.job_kind.qualified_name: _declared_reader(each, is_of_user=True) for each in declarations}
-    return Readers({**READER_OF, **{name: own[name] for name in sorted(own) if name not in READER_OF}})
+    own = {
+        each.declared_kind.qualified_name: _declared_reader(each, is_of_user=True) for each in declarations
+    }
+    return ReadersByKind({**READER_OF, **{name: own[name] for name in sorted(own) if name not in READER_OF}})
 
 
-def readers_in(state: State) -> Readers:
+def readers_in(state: State) -> ReadersByKind:
     """Return the built-in readers, and those of the kinds that the log of `state` declares."""
     logged = state.read_objects.get(JOB_KIND.name)
     return _parse_declared_readers(*(each.body for each in list(logged.values()))) if logged else READER_OF
 
 
 @lru_cache(maxsize=32)
-def _parse_declared_readers(*bodies: bytes) -> Readers:
+def _parse_declared_readers(*bodies: bytes) -> ReadersByKind:
     """Return all readers. A redacted or newer declaration leaves its kind to the general reader."""
     declarations = []
     for body in bodies:
@@ -84,7 +86,7 @@ def _parse_declared_readers(*bodies: bytes) -> Readers:
     return readers_with(declarations)
 
 
-_declared_reader: Final = lru_cache(maxsize=256)(DeclaredReader)
+_declared_reader: Final = lru_cache(maxsize=256)(JobKindReader)
 
 
 def kind_names(readers: Iterable[JobReader]) -> frozenset[str]:

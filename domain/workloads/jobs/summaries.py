@@ -13,10 +13,10 @@ import msgspec
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.wanted_pods import ANY_LABEL, SUMMARY
 from ganger.domain.workloads.jobs.reader import JobFacts, JobReader
-from ganger.domain.workloads.jobs.readers.declared import DeclaredReader
+from ganger.domain.workloads.jobs.readers.declared import JobKindReader
 
 
-class ReadJob(NamedTuple):
+class ParsedJob(NamedTuple):
     """The trimmed manifest of a job, its facts (None if it is invalid), and the `body` for the log."""
 
     reader: JobReader
@@ -26,15 +26,17 @@ class ReadJob(NamedTuple):
 
 
 @lru_cache(maxsize=256)
-def read_job(reader: JobReader, trimmed: bytes) -> ReadJob:
+def parse_and_summarize_job(reader: JobReader, trimmed: bytes) -> ParsedJob:
     """Parse a job. Cached, since most changes of a job leave its `trimmed` manifest as it was."""
     manifest, facts = msgspec.json.decode(trimmed), None
     with suppress(ValueError):  # the log has an invalid job too, and `why` names the field
-        facts = reader.facts(manifest)
-    return ReadJob(reader, manifest, facts, canonical_json(with_summary(reader, manifest, facts)))
+        facts = reader.parse_job(manifest)
+    return ParsedJob(reader, manifest, facts, canonical_json(with_pod_count_summary(reader, manifest, facts)))
 
 
-def with_summary(reader: JobReader, manifest: Mapping[str, Any], facts: JobFacts | None) -> dict[str, Any]:
+def with_pod_count_summary(
+    reader: JobReader, manifest: Mapping[str, Any], facts: JobFacts | None
+) -> dict[str, Any]:
     """Return `manifest` with the field SUMMARY, unless it is not known how many Pods the job wants."""
     plain = {name: value for name, value in manifest.items() if name != SUMMARY}
     if (
@@ -45,7 +47,7 @@ def with_summary(reader: JobReader, manifest: Mapping[str, Any], facts: JobFacts
         return plain
     is_stopped = facts.has_ended or facts.suspended or manifest["metadata"].get("deletionTimestamp")
     summary: dict[str, Any] = {"wantedPods": 0 if is_stopped else sum(role.number for role in facts.roles)}
-    if label := reader.name_label or (ANY_LABEL if isinstance(reader, DeclaredReader) else ""):
+    if label := reader.name_label or (ANY_LABEL if isinstance(reader, JobKindReader) else ""):
         summary["nameLabel"] = label
     if facts.failed_pods:
         summary["failedPods"] = facts.failed_pods

@@ -15,7 +15,7 @@ UNCHECKED: Final = "uncheckedFields"
 
 
 def with_unchecked_fields(declared: ReadKind, *paths: str) -> ReadKind:
-    """Return `declared`, which also notes which of `paths` are set. One is like `.spec.tasks[*].volumes`."""
+    """Extend `declared` to record which `paths`, such as `.spec.tasks[*].volumes`, a job sets."""
     steps = {path: split_path(path) for path in paths}
 
     def derive_unchecked(name: str, text: bytes | msgspec.Raw) -> dict[str, Any]:
@@ -29,7 +29,7 @@ def with_unchecked_fields(declared: ReadKind, *paths: str) -> ReadKind:
 
 
 def unchecked_clauses(manifest: Mapping[str, Any]) -> tuple[str, ...]:
-    """Return a clause for each such field that the trimmed `manifest` of a job notes."""
+    """Return a clause for each field that is set in a job, and that ganger does not evaluate."""
     paths = manifest.get(UNCHECKED)
     return tuple(f"the field {path} was not checked" for path in (paths if isinstance(paths, list) else ()))
 

@@ -8,15 +8,15 @@ from ganger.domain.quota.gang_queues import ByResource, GangQueue, GangQueues, Q
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.makers import ManifestsAt
+from ganger.domain.workloads.jobs.owner_lookup import ManifestsAt
 from ganger.domain.workloads.jobs.per_state import once_per_state
-from ganger.domain.workloads.read_kinds.objects import objects_of_kind
+from ganger.domain.workloads.read_kinds.objects import manifests_of_kind
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.domain.workloads.trimming.declaration import ReadKind
 
 
 class GangQueueReader(ABC):
-    """Reads the objects of one system."""
+    """Reads the Queues and PodGroups of one system, Volcano or KAI, from a State."""
 
     system: ClassVar[str]
     queue_kind: ClassVar[ReadKind]
@@ -50,7 +50,7 @@ class GangQueueReader(ABC):
 
     def _read_queues_and_gangs(self, state: State, manifests_at: ManifestsAt) -> GangQueues:
         queues, problems, is_partial = {}, {}, lacks_other_namespaces(state)
-        for manifest in objects_of_kind(state, self.queue_kind):
+        for manifest in manifests_of_kind(state, self.queue_kind):
             try:
                 queue = self.parse_queue(manifest)
                 queues[queue.name] = queue if is_partial else queue._replace(reported={})
@@ -62,7 +62,7 @@ class GangQueueReader(ABC):
             root.uid: self.with_pod_group_fields(
                 state, self._build_queued_gang(state, root, manifest, manifests_at), manifest
             )
-            for manifest in objects_of_kind(state, self.group_kind)
+            for manifest in manifests_of_kind(state, self.group_kind)
             if (root := roots.get(manifest["metadata"]["uid"])) is not None
         }
         seen = {pod.namespace for pod in state.pods.values()} if is_partial else set()
@@ -76,8 +76,8 @@ class GangQueueReader(ABC):
     def _build_queued_gang(
         self, state: State, root: Group, manifest: Mapping[str, Any], manifests_at: ManifestsAt
     ) -> QueuedGang:
-        leaves = state.leaves_of(root.kind, root.key)
-        bound = state.bound_below(root.kind, root.key)
+        leaves = state.leaf_group_keys(root.kind, root.key)
+        bound = state.bound_pods_below(root.kind, root.key)
         pending = [pod for key in leaves for pod in pending_pods_of(state, key)]
         requests, is_uncounted = self.counted_requests(state, [*bound, *pending], manifests_at)
         step = list(_pods_needed_for_minimum(state, state.forest.tree(root))) or pending[:1]
@@ -104,7 +104,6 @@ class GangQueueReader(ABC):
 
 
 def pending_pods_of(state: State, group: str) -> list[Pod]:
-    """The Pods of a PodGroup that wait for a node."""
     members = state.members_of(group)
     return [state.pods[key] for key in sorted((*members.pending, *members.foreign))]
 

@@ -17,7 +17,7 @@ from ganger.domain.quota.gang_queues import ByResource, GangQueue, GangQueues, Q
 from ganger.domain.quota.kai import GPU, is_preemptible
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.makers import ManifestsAt
+from ganger.domain.workloads.jobs.owner_lookup import ManifestsAt
 from ganger.domain.workloads.queues.gang_queues import GangQueueReader
 from ganger.domain.workloads.read_kinds.gang_queues import (
     KAI_LAST_EVICTION,
@@ -76,8 +76,8 @@ class KaiQueueReader(GangQueueReader):
         return GangQueue(
             manifest["metadata"]["name"],
             queue.spec.parent_queue or None,
-            _parse_bounds("limit", {name: each.limit for name, each in bounds.items()}),
-            _parse_bounds("quota", {name: each.quota for name, each in bounds.items()}),
+            _parse_quota_or_limit("limit", {name: each.limit for name, each in bounds.items()}),
+            _parse_quota_or_limit("quota", {name: each.quota for name, each in bounds.items()}),
             reported=_nonzero_queue_amounts(
                 parse_amounts(allocated),
                 _gpu_quota_of_devices({name: to_milli(each) for name, each in allocated.items()}),
@@ -139,7 +139,7 @@ class KaiQueueReader(GangQueueReader):
 
 def _claimed_gpus(state: State, pod: Pod) -> int | None:
     """The devices of classes with `gpu` in their name; all devices count as 1. None if a claim is missing."""
-    names = filter(None, state.claimant(pod).claim_names().values())
+    names = filter(None, state.claimant_of(pod).claim_names_by_entry().values())
     claims = [state.devices.claims.get(f"{pod.namespace}/{name}") for name in names]
     requests = (each[0] for claim in claims if claim is not None for each in claim.spec.requests)
     gpus = (each for each in requests if not each.is_alternative and "gpu" in each.device_class.lower())
@@ -147,7 +147,6 @@ def _claimed_gpus(state: State, pod: Pod) -> int | None:
 
 
 def to_queue_amounts(amounts: ByResource) -> dict[str, int]:
-    """Requests, or what a node has, as a Queue counts them."""
     return _nonzero_queue_amounts(amounts, _gpu_quota_of_devices(amounts) * UNITS[GPU])
 
 
@@ -182,7 +181,7 @@ def _nonzero_queue_amounts(amounts: ByResource, gpu: int) -> dict[str, int]:
     return {name: amount for name, amount in counted.items() if amount}
 
 
-def _parse_bounds(field: str, figures: Mapping[str, Decimal]) -> dict[str, int]:
+def _parse_quota_or_limit(field: str, figures: Mapping[str, Decimal]) -> dict[str, int]:
     for name, figure in figures.items():
         if not figure.is_finite() or not (figure == _UNLIMITED or 0 <= figure < 2**63):
             raise ValueError(f"spec.resources.{name}.{field}: Invalid value: {figure}: must be -1, 0 or more")

@@ -6,7 +6,7 @@ from typing import Final
 from ganger.domain.quota.gang_queues import GangQueues, sum_by_resource
 from ganger.domain.quota.kai import GPU, KaiShares, fair_shares
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.makers import ManifestsAt
+from ganger.domain.workloads.jobs.owner_lookup import ManifestsAt
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.queues.kai import KAI_QUEUES, UNITS, to_queue_amounts
 from ganger.domain.workloads.read_kinds.gang_queues import KAI_QUEUE

@@ -11,7 +11,7 @@ from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.state import State
 from ganger.domain.workloads.reporters.kubelet import PULLED, PULLING, STARTED
-from ganger.domain.workloads.trimming.declaration import ReadKind, Value, fields
+from ganger.domain.workloads.trimming.declaration import FieldContent, ReadKind, fields
 
 KUBE_EVENT: Final = ReadKind(
     Kind(name="Event", versions=("v1",), plural="events"),
@@ -20,7 +20,7 @@ KUBE_EVENT: Final = ReadKind(
         "by",
         about=fields("kind", "name uid"),
         eviction=fields("action", "name namespace"),
-        message=Value.TEXT,
+        message=FieldContent.TEXT,
     ),
 )
 """Stored in one form, whichever API it comes from. Its times are in microseconds."""
@@ -30,18 +30,17 @@ _SLOT_NAMES: Final = tuple(map(str, SLOTS))
 _UNNAMED: Final = "an unnamed reporter"
 
 
-def slot_key(namespace: str, uid: str, slot: int) -> str:
+def stored_event_key(namespace: str, uid: str, slot: int) -> str:
     """The key of a stored Event about an object. In files that were tidied up, a uid is a key."""
-    return f"{_slot_key_prefix(namespace, uid)}{slot}"
+    return f"{_event_key_prefix(namespace, uid)}{slot}"
 
 
-def _slot_key_prefix(namespace: str, uid: str) -> str:
+def _event_key_prefix(namespace: str, uid: str) -> str:
     return f"{namespace}/{uid.replace('/', '_')}."
 
 
 def stored_events(state: State, namespace: str, uid: str) -> list[dict[str, Any]]:
-    """Return the fields of the stored Events about an object."""
-    kept, stem = state.read_objects.get(KUBE_EVENT.name, {}), _slot_key_prefix(namespace, uid)
+    kept, stem = state.read_objects.get(KUBE_EVENT.name, {}), _event_key_prefix(namespace, uid)
     return [kept[key].manifest for slot in _SLOT_NAMES if (key := stem + slot) in kept]
 
 
@@ -65,6 +64,9 @@ ROUTINE: Final = AUTOSCALER_REASONS | SUCCESSES | {STARTED}
 _EVICTION: Final = re.compile(r"Evict|Preempt(?:ed)?$|Reclaim(?:ed)?$")
 
 
-def is_eviction(reason: str, message: str) -> bool:
-    """Go by the reason, as some are `Normal`. The taint manager cancels one under the same reason."""
+def is_eviction_event(reason: str, message: str) -> bool:
+    """Whether an Event reports an eviction, to judge by its reason: some are of the type `Normal`.
+
+    The taint manager cancels an eviction under the same reason.
+    """
     return _EVICTION.search(reason) is not None and not message.startswith("Cancelling")

@@ -18,8 +18,8 @@ from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.read_objects import MAX_OBJECT_BYTES
 from ganger.domain.state.stored_manifests import INFER_GANG
 from ganger.domain.workloads.read_kinds.pod_templates import template_fields
-from ganger.domain.workloads.trimming.declaration import ADMISSION_GATES, Fields, ReadKind, Value
-from ganger.domain.workloads.trimming.observed_manifests import validate_name
+from ganger.domain.workloads.trimming.declaration import ADMISSION_GATES, FieldContent, Fields, ReadKind
+from ganger.domain.workloads.trimming.observed_manifests import validate_indexable_name
 from ganger.domain.workloads.trimming.trimmed_objects import Source, Trimmed, TrimmedOwner, to_plain_json
 
 _MAX_DEPTH: Final = 32
@@ -47,7 +47,7 @@ class _WithMetadata(Trimmed, kw_only=True):
 
 
 class PickedObject(NamedTuple):
-    """An object for the log. `owner` is as `controlling_owner` gives it."""
+    """An object trimmed to its declared fields, for the log. `owner` is its controller: `Job/train`."""
 
     key: str
     uid: str
@@ -72,8 +72,8 @@ def pick_declared_fields(declared: ReadKind, source: Source, version: str = "") 
         metadata.namespace = None
     elif not metadata.namespace:
         raise ValueError("metadata.namespace: Required value")
-    key = validate_name(kind.key_of(metadata.namespace, metadata.name))
-    metadata.uid = validate_name(metadata.uid or key)
+    key = validate_indexable_name(kind.key_of(metadata.namespace, metadata.name))
+    metadata.uid = validate_indexable_name(metadata.uid or key)
     written = metadata.annotations or {}
     named = (*declared.annotations, ADMISSION_GATES, INFER_GANG)
     metadata.annotations = {name: written[name] for name in named if name in written} or None
@@ -111,7 +111,7 @@ def encode_within_limit(manifest: object) -> bytes:
 
 
 def controlling_owner(owners: list[TrimmedOwner] | None) -> str | None:
-    """`Job/train`: the controller, else the first owner. None if there is none."""
+    """Return the controller among `owners`, else the first owner, as `Job/train`; None if empty."""
     if not owners:
         return None
     owner = next((each for each in owners if each.controller), owners[0])
@@ -123,23 +123,31 @@ def trim_message(message: str) -> str:
     return shorten_message(_COMMAND.sub('"..."', message), LONGEST_TEXT)
 
 
-def select_fields(value: Any, kept: Fields | Value, annotations: tuple[str, ...] = (), depth: int = 0) -> Any:
+def select_fields(
+    value: Any, kept: Fields | FieldContent, annotations: tuple[str, ...] = (), depth: int = 0
+) -> Any:
     """Return only these fields of `value`, without nulls. Text in the place of fields is emptied."""
     if depth > _MAX_DEPTH:
         raise ValueError(f"Invalid value: must be nested at most {_MAX_DEPTH} deep")
-    if kept is Value.POD_TEMPLATE or kept is Value.POD_PATCH:
+    if kept is FieldContent.POD_TEMPLATE or kept is FieldContent.POD_PATCH:
         kept = template_fields(annotations)
     if isinstance(value, list):
         return [select_fields(each, kept, annotations, depth + 1) for each in value]
     if isinstance(value, dict):
         found = {}
         for name, each in value.items():
-            inner = kept if isinstance(kept, Value) else kept.get(name, kept.get("*"))
+            inner = kept if isinstance(kept, FieldContent) else kept.get(name, kept.get("*"))
             if each is not None and inner is not None:
                 found[name] = select_fields(each, inner, annotations, depth + 1)
         return found
     if isinstance(value, str):
-        return trim_message(value) if kept is Value.TEXT else value if isinstance(kept, Value) else ""
+        return (
+            trim_message(value)
+            if kept is FieldContent.TEXT
+            else value
+            if isinstance(kept, FieldContent)
+            else ""
+        )
     if isinstance(value, Decimal):
         return to_plain_json(value) if abs(value.adjusted()) < _MAX_DIGITS else str(value)
     return value
@@ -159,7 +167,7 @@ def _pick_top_level_field(declared: ReadKind, name: str, text: bytes, left_out: 
     )
 
 
-def _without_field(kept: Fields | Value, field: str) -> Fields | Value:
-    if isinstance(kept, Value):
+def _without_field(kept: Fields | FieldContent, field: str) -> Fields | FieldContent:
+    if isinstance(kept, FieldContent):
         return kept
     return {name: _without_field(inner, field) for name, inner in kept.items() if name != field}

@@ -3,7 +3,7 @@
 from typing import Final
 
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.workloads.trimming.declaration import ReadKind, Value, fields
+from ganger.domain.workloads.trimming.declaration import FieldContent, ReadKind, fields
 
 _VOLCANO: Final = "scheduling.volcano.sh"
 _KAI: Final = "scheduling.run.ai"
@@ -16,11 +16,11 @@ VOLCANO_QUEUE: Final = ReadKind(
         spec=fields(
             "weight",
             "parent",
-            capability=Value.AMOUNTS,
-            deserved=Value.AMOUNTS,
-            guarantee=fields(resource=Value.AMOUNTS),
+            capability=FieldContent.AMOUNTS,
+            deserved=FieldContent.AMOUNTS,
+            guarantee=fields(resource=FieldContent.AMOUNTS),
         ),
-        status=fields("state", allocated=Value.AMOUNTS),
+        status=fields("state", allocated=FieldContent.AMOUNTS),
     ),
 )
 
@@ -30,8 +30,8 @@ VOLCANO_POD_GROUP: Final = ReadKind(
         spec=fields(
             "minMember",
             "queue",
-            minResources=Value.AMOUNTS,
-            minTaskMember=Value.NUMBERS_BY_NAME,
+            minResources=FieldContent.AMOUNTS,
+            minTaskMember=FieldContent.NUMBERS_BY_NAME,
             networkTopology=fields("mode highestTierAllowed", "highestTierName"),
         ),
         status=fields("phase"),
@@ -55,7 +55,7 @@ HYPER_NODE: Final = ReadKind(
                 selector=fields(
                     exactMatch=fields(names="name"),
                     regexMatch=fields(names="pattern"),
-                    labelMatch=Value.SELECTOR,
+                    labelMatch=FieldContent.SELECTOR,
                 ),
             ),
         )
@@ -70,7 +70,7 @@ KAI_QUEUE: Final = ReadKind(
             "parentQueue",
             resources=dict.fromkeys(("gpu", "cpu", "memory"), fields("quota limit overQuotaWeight")),
         ),
-        status=fields(allocated=Value.AMOUNTS),
+        status=fields(allocated=FieldContent.AMOUNTS),
     ),
 )
 
@@ -109,5 +109,5 @@ GANG_QUEUE_KINDS: Final = (
 
 BIND_REQUEST: Final = ReadKind(
     Kind(name="BindRequest", group="scheduling.run.ai", versions=("v1alpha2",), plural="bindrequests"),
-    fields(spec=fields(names="selectedNode"), status=fields("phase", reason=Value.TEXT)),
+    fields(spec=fields(names="selectedNode"), status=fields("phase", reason=FieldContent.TEXT)),
 )

@@ -10,9 +10,9 @@ from ganger.domain.kube.kinds import Kind
 from ganger.domain.workloads.trimming.declaration import (
     CONDITIONS,
     REPLACED_SLICE,
+    FieldContent,
     Fields,
     ReadKind,
-    Value,
     fields,
 )
 
@@ -44,7 +44,7 @@ KUEUE_WORKLOAD: Final = _kueue_kind(
             podSets=fields(
                 "count minCount",
                 "name",
-                template=Value.POD_TEMPLATE,
+                template=FieldContent.POD_TEMPLATE,
                 topologyRequest=fields(
                     "unconstrained podSetSliceSize",
                     "required preferred podSetGroupName podSetSliceRequiredTopology",
@@ -59,14 +59,17 @@ KUEUE_WORKLOAD: Final = _kueue_kind(
                 "",
                 "clusterQueue",
                 podSetAssignments=fields(
-                    "count", "name", flavors=Value.NAMES_BY_RESOURCE, resourceUsage=Value.AMOUNTS
+                    "count",
+                    "name",
+                    flavors=FieldContent.NAMES_BY_RESOURCE,
+                    resourceUsage=FieldContent.AMOUNTS,
                 ),
             ),
-            admissionChecks=fields("state lastTransitionTime", "name", message=Value.TEXT),
+            admissionChecks=fields("state lastTransitionTime", "name", message=FieldContent.TEXT),
             conditions=CONDITIONS,
             reclaimablePods=fields("count", "name"),
             requeueState=fields("count requeueAt"),
-            resourceRequests=fields("", "name", resources=Value.AMOUNTS),
+            resourceRequests=fields("", "name", resources=FieldContent.AMOUNTS),
             schedulingStats=fields(evictions=fields("count reason underlyingCause")),
         ),
     ),
@@ -85,7 +88,7 @@ CLUSTER_QUEUE: Final = _kueue_kind(
                 admissionChecksStrategy=fields(admissionChecks=fields("", "name onFlavors")),
                 admissionScope=fields("admissionMode"),
                 flavorFungibility=fields("preference whenCanBorrow whenCanPreempt"),
-                namespaceSelector=Value.SELECTOR,
+                namespaceSelector=FieldContent.SELECTOR,
                 preemption=fields(
                     "reclaimWithinCohort withinClusterQueue",
                     borrowWithinCohort=fields("policy maxPriorityThreshold"),
@@ -103,7 +106,7 @@ LOCAL_QUEUE: Final = _kueue_kind(
 COHORT: Final = _kueue_kind(
     "Cohort",
     "cohorts",
-    fields(spec={**_QUOTAS, "parentName": Value.NAME}, status=fields(fairSharing=fields())),
+    fields(spec={**_QUOTAS, "parentName": FieldContent.NAME}, status=fields(fairSharing=fields())),
 )
 
 RESOURCE_FLAVOR: Final = _kueue_kind(
@@ -113,7 +116,7 @@ RESOURCE_FLAVOR: Final = _kueue_kind(
         spec=fields(
             "",
             "topologyName",
-            nodeLabels=Value.LABELS,
+            nodeLabels=FieldContent.LABELS,
             nodeTaints=fields("effect", "key value"),
             tolerations=fields("operator effect", "key value"),
         )

@@ -3,16 +3,16 @@
 from typing import Final
 
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.workloads.trimming.declaration import ReadKind, Value, fields
+from ganger.domain.workloads.trimming.declaration import FieldContent, ReadKind, fields
 
 NODE_POOL: Final = ReadKind(
     Kind(name="NodePool", group="karpenter.sh", versions=("v1",), plural="nodepools", namespaced=False),
     fields(
         spec=fields(
             "replicas",
-            limits=Value.AMOUNTS,
+            limits=FieldContent.AMOUNTS,
             template=fields(
-                metadata=fields(labels=Value.LABELS),
+                metadata=fields(labels=FieldContent.LABELS),
                 spec=fields(
                     requirements=fields("operator", "key values"), taints=fields("effect", "key value")
                 ),

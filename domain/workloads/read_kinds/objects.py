@@ -7,13 +7,13 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.trimming.declaration import ReadKind
 
 
-def object_of(state: State, kind: ReadKind, key: str) -> dict[str, Any] | None:
+def find_manifest(state: State, kind: ReadKind, key: str) -> dict[str, Any] | None:
     """Return the trimmed manifest of an object; None if it does not exist or was not read."""
     found = state.read_objects.get(kind.name, {}).get(key)
     return None if found is None else found.manifest
 
 
-def objects_of_kind(state: State, kind: ReadKind, namespace: str = "") -> Iterator[dict[str, Any]]:
+def manifests_of_kind(state: State, kind: ReadKind, namespace: str = "") -> Iterator[dict[str, Any]]:
     """Yield the trimmed manifests of all objects of a kind, or of those in one namespace, by key."""
     found = state.read_objects.get(kind.name, {})
     prefix = f"{namespace}/" if namespace else ""
@@ -21,9 +21,10 @@ def objects_of_kind(state: State, kind: ReadKind, namespace: str = "") -> Iterat
 
 
 def is_kind_read(state: State, kind: ReadKind, namespace: str = "") -> bool:
-    """Whether an object of this kind that `state` lacks does not exist. A dump shows that by another one.
+    """Whether this kind was read, so that an object which `state` lacks does not exist.
 
-    An audit log does not: it has only the objects that were changed in its time.
+    A dump shows that by another object of the kind. An audit log does not: it has only the objects that were
+    changed in its time.
     """
     if (kind.name, "") in state.listed or (kind.name, namespace) in state.listed:
         return True

@@ -9,13 +9,13 @@ from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_kinds.field_selection import as_json, select_fields
 from ganger.domain.workloads.reporters.kubelet import HOOK, START_ERROR
-from ganger.domain.workloads.trimming.declaration import CONDITIONS, ReadKind, Value, fields
+from ganger.domain.workloads.trimming.declaration import CONDITIONS, FieldContent, ReadKind, fields
 from ganger.domain.workloads.trimming.trimmed_objects import Source, TrimmedPod
 
 _STATE: Final = fields(
     running=fields("startedAt"),
-    terminated=fields("exitCode finishedAt reason signal startedAt", message=Value.TEXT),
-    waiting=fields("reason", message=Value.TEXT),
+    terminated=fields("exitCode finishedAt reason signal startedAt", message=FieldContent.TEXT),
+    waiting=fields("reason", message=FieldContent.TEXT),
 )
 _CONTAINER: Final = fields(f"{HOOK} restartCount started", "image name", lastState=_STATE, state=_STATE)
 _STATUS: Final = fields(
@@ -23,7 +23,7 @@ _STATUS: Final = fields(
     conditions=CONDITIONS,
     containerStatuses=_CONTAINER,
     initContainerStatuses=_CONTAINER,
-    message=Value.TEXT,
+    message=FieldContent.TEXT,
 )
 
 POD_STATUS: Final = ReadKind(Kind(name="PodStatus", versions=("v1",), plural="pods"), fields(status=_STATUS))
@@ -31,7 +31,7 @@ POD_STATUS: Final = ReadKind(Kind(name="PodStatus", versions=("v1",), plural="po
 
 _WITH_HOOK: Final = fields(lifecycle=fields(postStart={}))
 TROUBLE_FIELDS: Final = fields(spec=fields(containers=_WITH_HOOK, initContainers=_WITH_HOOK), status=_STATUS)
-"""The fields that `extract_trouble_status` reads besides those of a KeptPod."""
+"""The fields that `extract_trouble_status` reads besides those of a TrimmedPod."""
 
 _UNDER_WAY: Final = ("", "ContainerCreating", "PodInitializing")
 
@@ -59,9 +59,11 @@ def stored_trouble_status(state: State, pod: Pod) -> dict[str, Any] | None:
 
 
 def extract_trouble_status(pod: TrimmedPod, source: Source) -> dict[str, Any] | None:
-    """Return the status to store for `stored_trouble_status`.
+    """Return the trimmed status of a bound Pod that has failed or is blocked; else None.
 
     `source` is `pod`; most Pods are not decoded for this.
+
+    `source` is the JSON of `pod`; most Pods are not decoded for this.
     """
     phase = pod.status.phase
     if not pod.spec.node_name or phase == "Succeeded":

@@ -6,10 +6,10 @@ from typing import Final
 from ganger.domain.workloads.trimming.declaration import (
     SLICE_LAYERS,
     TOPOLOGY_ANNOTATIONS,
+    FieldContent,
     Fields,
-    Value,
     fields,
-    fields_of,
+    fields_of_struct,
 )
 from ganger.domain.workloads.trimming.trimmed_objects import (
     RETAINED_ANNOTATIONS,
@@ -48,15 +48,15 @@ def template_fields(annotations: tuple[str, ...]) -> Fields:
     Other volumes retain only their type. Fields are picked, not checked, so that the log has a template which
     is invalid, too.
     """
-    container = {**fields_of(TrimmedContainer), "securityContext": SECURITY_CONTEXT}
+    container = {**fields_of_struct(TrimmedContainer), "securityContext": SECURITY_CONTEXT}
     spec = {
-        **fields_of(TrimmedPodSpec),
+        **fields_of_struct(TrimmedPodSpec),
         **FOR_CREATION,
         "containers": container,
         "initContainers": container,
-        "volumes": {**fields_of(TrimmedVolume), "csi": fields(names="driver"), "*": {}},
+        "volumes": {**fields_of_struct(TrimmedVolume), "csi": fields(names="driver"), "*": {}},
     }
     named = dict.fromkeys(
-        (*RETAINED_ANNOTATIONS, *TOPOLOGY_ANNOTATIONS, SLICE_LAYERS, *annotations), Value.NAME
+        (*RETAINED_ANNOTATIONS, *TOPOLOGY_ANNOTATIONS, SLICE_LAYERS, *annotations), FieldContent.NAME
     )
-    return fields(metadata=fields(labels=Value.LABELS, annotations=named), spec=spec)
+    return fields(metadata=fields(labels=FieldContent.LABELS, annotations=named), spec=spec)

@@ -3,27 +3,27 @@
 from typing import Final
 
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.workloads.trimming.declaration import ReadKind, Value, fields
+from ganger.domain.workloads.trimming.declaration import FieldContent, ReadKind, fields
 
 RESOURCE_QUOTA: Final = ReadKind(
     Kind(name="ResourceQuota", versions=("v1",), plural="resourcequotas", short=("quota",)),
     fields(
         spec=fields(
             "scopes",
-            hard=Value.AMOUNTS,
+            hard=FieldContent.AMOUNTS,
             scopeSelector=fields(matchExpressions=fields("scopeName operator", "values")),
         ),
-        status=fields(used=Value.AMOUNTS),
+        status=fields(used=FieldContent.AMOUNTS),
     ),
 )
 
 _BOUNDS: Final = dict.fromkeys(
-    ("min", "max", "default", "defaultRequest", "maxLimitRequestRatio"), Value.AMOUNTS
+    ("min", "max", "default", "defaultRequest", "maxLimitRequestRatio"), FieldContent.AMOUNTS
 )
 
 LIMIT_RANGE: Final = ReadKind(
     Kind(name="LimitRange", versions=("v1",), plural="limitranges", short=("limits",)),
-    fields(spec=fields(limits={"type": Value.PLAIN, **_BOUNDS})),
+    fields(spec=fields(limits={"type": FieldContent.PLAIN, **_BOUNDS})),
 )
 
 SERVICE_ACCOUNT: Final = ReadKind(
@@ -35,14 +35,16 @@ RUNTIME_CLASS: Final = ReadKind(
         name="RuntimeClass", group="node.k8s.io", versions=("v1",), plural="runtimeclasses", namespaced=False
     ),
     fields(
-        overhead=fields(podFixed=Value.AMOUNTS),
-        scheduling=fields(nodeSelector=Value.LABELS, tolerations=fields("operator effect", "key value")),
+        overhead=fields(podFixed=FieldContent.AMOUNTS),
+        scheduling=fields(
+            nodeSelector=FieldContent.LABELS, tolerations=fields("operator effect", "key value")
+        ),
     ),
 )
 
 
-def _webhook_configuration(name: str) -> ReadKind:
-    """Declare such a kind. Only the names of webhooks and Services are stored: no URL and no CA bundle."""
+def _declare_webhook_kind(name: str) -> ReadKind:
+    """Declare a webhook configuration kind. Only names are stored: no URL and no CA bundle."""
     group, plural = "admissionregistration.k8s.io", f"{name.lower()}s"
     return ReadKind(
         Kind(name=name, group=group, versions=("v1",), plural=plural, namespaced=False),
@@ -55,8 +57,8 @@ def _webhook_configuration(name: str) -> ReadKind:
 
 
 WEBHOOK_CONFIGURATIONS: Final = (
-    _webhook_configuration("MutatingWebhookConfiguration"),
-    _webhook_configuration("ValidatingWebhookConfiguration"),
+    _declare_webhook_kind("MutatingWebhookConfiguration"),
+    _declare_webhook_kind("ValidatingWebhookConfiguration"),
 )
 
 POLICY_KINDS: Final = (RESOURCE_QUOTA, LIMIT_RANGE, SERVICE_ACCOUNT, RUNTIME_CLASS, *WEBHOOK_CONFIGURATIONS)

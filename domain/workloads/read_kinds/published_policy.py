@@ -29,7 +29,7 @@ LEASE: Final = ReadKind(
 
 
 class PublishedPolicy(msgspec.Struct, frozen=True, rename="camel"):
-    """The fields of the annotation that an answer uses."""
+    """The scheduling policy that `ganger schedule` publishes in an annotation of its Lease."""
 
     policy: str
     holder: str
@@ -44,9 +44,7 @@ class PublishedPolicy(msgspec.Struct, frozen=True, rename="camel"):
 
     @property
     def gpu_settings(self) -> GpuPolicy | None:
-        """The order and the holds of the policy `gpu_settings`; None for another policy, or for invalid
-        settings.
-        """
+        """The settings of the policy `gpu`; None for another policy, or for invalid settings."""
         from ganger.domain.admission.api_types.kube_scheduler import Ganger
         from ganger.domain.admission.configuration.policy import read_policy
 
@@ -59,7 +57,7 @@ class PublishedPolicy(msgspec.Struct, frozen=True, rename="camel"):
 
 
 def policy_annotation(config: SchedulerConfigured, holder: str) -> str:
-    """JSON with the keys that a configuration has under `ganger`."""
+    """Encode the policy settings of `config` as JSON, for the annotation on the scheduler's Lease."""
     from ganger.domain.admission.configuration.policy import dump_policy
 
     settings = {key: value for key, value in dump_policy(config.gpu).items() if key != "gpuResources"}

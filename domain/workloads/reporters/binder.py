@@ -17,7 +17,7 @@ _DENIED: Final = re.compile(r"denied (the )?request|is forbidden")
 
 
 class BindFailure(NamedTuple):
-    """`plugin`, `webhook` and `policy` are empty if none is named. A retry does not help what `is_denied`."""
+    """The parsed cause of a failed binding. Unnamed parts are empty. No retry helps if `is_denied`."""
 
     plugin: str
     webhook: str

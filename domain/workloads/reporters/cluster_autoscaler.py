@@ -18,7 +18,7 @@ class ScaleUpObstacle(NamedTuple):
 
 
 class ScaleUpAnswer(NamedTuple):
-    """`coming` describes what the `autoscaler` adds. If that is empty, it adds nothing, for the `obstacles`.
+    """An autoscaler's answer to a pending Pod: the nodes that are `coming`, or else the `obstacles`.
 
     `node` is the Node that it means, if that has registered. It can be an old one. `claim` is its NodeClaim.
     """
@@ -60,7 +60,7 @@ _OBSTACLES: Final = (
 
 
 def parse_scale_up_event(event: Quoted) -> ScaleUpAnswer | None:
-    """Return None if `event` is not from Cluster Autoscaler."""
+    """Parse what Cluster Autoscaler adds for a Pod, or why not; None for an Event of another program."""
     if event.reason == "TriggeredScaleUp":
         groups = [
             f"{name.rpartition('/')[2]} from {now} to {then} nodes"

@@ -15,5 +15,5 @@ _OF_QUEUES: Final = frozenset({"NonPreemptibleOverQuota", "OverLimit", "QueueDoe
 
 
 def is_gated_by_queue(reasons: str) -> bool:
-    """Decide by the `reasons` of a verdict. Source: KAI-Scheduler, pkg/apis/scheduling/v2alpha2."""
+    """Whether `reasons` name a Queue's quota or absence. Source: KAI, pkg/apis/scheduling/v2alpha2."""
     return not _OF_QUEUES.isdisjoint(reasons.split(", "))

@@ -48,7 +48,10 @@ _OBSTACLES: Final = (
 
 
 def parse_scale_up_event(event: Quoted) -> ScaleUpAnswer | None:
-    """Return None if `event` is not from Karpenter, or names only a node that exists."""
+    """Parse what Karpenter adds for a Pod, or why not.
+
+    None if `event` is not from Karpenter, or names only a node that exists.
+    """
     if event.reason == "Nominated" and (claim := _CLAIM.search(event.message)):
         node = _NODE.search(event.message)
         coming = f"starts a node for NodeClaim {claim[1]}"

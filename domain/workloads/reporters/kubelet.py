@@ -140,7 +140,7 @@ class ContainerReport(NamedTuple):
         return now - self.began >= min(self.before.duration_us + _OUTLASTED_US, _LONG_RUN_US)
 
     @property
-    def cannot_be_started(self) -> bool:
+    def has_start_error(self) -> bool:
         """Whether the runtime or a hook failed, and not the program in the container."""
         if self.failure is not None and self.failure.reason in _NOT_STARTED:
             return self.waits in ("", _BACK_OFF, "RunContainerError")
@@ -148,7 +148,7 @@ class ContainerReport(NamedTuple):
 
     @property
     def has_crashed(self) -> bool:
-        return self.waits in ("", _BACK_OFF) and self.failure is not None and not self.cannot_be_started
+        return self.waits in ("", _BACK_OFF) and self.failure is not None and not self.has_start_error
 
 
 class MissingConfig(NamedTuple):
@@ -234,13 +234,12 @@ def describe_node_fault(conditions: Sequence[Mapping[str, Any]]) -> tuple[str, Q
 
 
 def is_pod_rejected(status: Mapping[str, Any]) -> bool:
-    """Whether the kubelet did not admit the Pod."""
     if (status.get("message") or "").startswith("Pod was rejected"):
         return True
     return _REJECTIONS.fullmatch(status.get("reason") or "") is not None
 
 
-def lacking_resource(reason: str) -> str | None:
+def resource_in_out_of_reason(reason: str) -> str | None:
     """Return the resource in a rejection's reason: `cpu` for `OutOfcpu`."""
     found = _OUT_OF.fullmatch(reason)
     return found[1] if found else None
@@ -268,7 +267,7 @@ def mount_or_sandbox_failure(events: Sequence[Quoted]) -> Quoted | None:
     return min(current, key=_is_mount_timeout, default=None)
 
 
-def unresolved_warning(events: Sequence[Quoted]) -> Quoted | None:
+def unresolved_startup_warning(events: Sequence[Quoted]) -> Quoted | None:
     """The last warning before the start, unless the kubelet got past it. `events` are newest first."""
     passed = max((each.last for each in events if each.reason in (PULLED, STARTED)), default=0)
     failed = (each for each in events if each.reason in _FAILED_STEPS and each.last >= passed)
@@ -286,7 +285,7 @@ def warning_after_start(events: Sequence[Quoted]) -> Quoted | None:
     return min(found, key=lambda each: each.reason == "BackOff", default=None)
 
 
-def killing_probe(events: Sequence[Quoted], ended: ContainerExit) -> Quoted | None:
+def find_fatal_probe_event(events: Sequence[Quoted], ended: ContainerExit) -> Quoted | None:
     """The failed probe for which the kubelet has stopped a container.
 
     The Event does not name the container. So the exit code must be one that follows SIGTERM or SIGKILL.
@@ -322,12 +321,11 @@ def parse_volume_name(message: str) -> str | None:
     return found[1] if found else None
 
 
-def is_attached_elsewhere(message: str) -> bool:
+def is_multi_attach_error(message: str) -> bool:
     return message.startswith(("Multi-Attach error", "Waiting for detach"))
 
 
 def parse_missing_runtime_handler(message: str) -> str | None:
-    """The handler of a RuntimeClass that the container runtime does not have."""
     found = _NO_HANDLER.search(message)
     return found[1] if found else None
 
@@ -356,7 +354,6 @@ def classify_start_error(message: str) -> str | None:
 
 
 def missing_pull_secrets(events: Sequence[Quoted]) -> list[str]:
-    """The names of the `imagePullSecrets` that the kubelet could not get."""
     found = next(filter(None, (_NO_PULL_SECRETS.match(each.message) for each in events)), None)
     return found[1].split(", ") if found else []
 

@@ -10,7 +10,7 @@ from typing import Any, Final
 from ganger.domain.admission.api_types.structs import decode
 from ganger.domain.admission.rules_by_kind import RULES
 from ganger.domain.kube import kinds
-from ganger.domain.workloads.trimming.declaration import Fields, Value, fields
+from ganger.domain.workloads.trimming.declaration import FieldContent, Fields, fields
 
 _OF_VOLUME: Final = "accessModes storageClassName volumeAttributesClassName volumeMode"
 _CLAIM_SPEC: Final = fields(devices=fields("constraints requests"))
@@ -84,9 +84,9 @@ def upgrade_to_v1(kind: kinds.Kind, manifest: dict[str, Any]) -> None:
                 request["exactly"] = {field: request.pop(field) for field in list(request) if field != "name"}
 
 
-def _select_fields(value: Any, kept: Fields | Value) -> Any:
+def _select_fields(value: Any, kept: Fields | FieldContent) -> Any:
     """Return only these fields of `value`. A value of the wrong type stays, for the type check to name."""
-    if isinstance(kept, Value) or not isinstance(value, dict | list):
+    if isinstance(kept, FieldContent) or not isinstance(value, dict | list):
         return value
     if isinstance(value, list):
         return [_select_fields(item, kept) for item in value]

@@ -10,7 +10,7 @@ from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.stored_manifests import PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY
 
 
-class Value(enum.Enum):
+class FieldContent(enum.Enum):
     """The type of content of a retained field, which decides what redaction does with it."""
 
     PLAIN = enum.auto()
@@ -33,12 +33,12 @@ class Value(enum.Enum):
     """A part of a PodTemplateSpec. It is trimmed like a whole one."""
 
 
-Fields: TypeAlias = Mapping[str, "Fields | Value"]
+Fields: TypeAlias = Mapping[str, "Fields | FieldContent"]
 """The retained fields of an object, or of each item of a list. The key `*` stands for any other key."""
 
 CONDITIONS: Final[Fields] = {
-    **dict.fromkeys(("type", "status", "reason", "lastTransitionTime"), Value.PLAIN),
-    "message": Value.TEXT,
+    **dict.fromkeys(("type", "status", "reason", "lastTransitionTime"), FieldContent.PLAIN),
+    "message": FieldContent.TEXT,
 }
 
 MAX_POD_SETS: Final = 18
@@ -56,41 +56,44 @@ SLICE_LAYERS: Final = "kueue.x-k8s.io/podset-slice-required-topology-constraints
 """Of a Pod template, too. Its value is a list in JSON."""
 
 
-def fields(plain: str = "", names: str = "", **others: "Fields | Value") -> Fields:
+def fields(plain: str = "", names: str = "", **others: "Fields | FieldContent") -> Fields:
     """Declare fields to retain: `fields("suspend parallelism", "queue", template=Value.POD_TEMPLATE)`."""
-    return {**dict.fromkeys(plain.split(), Value.PLAIN), **dict.fromkeys(names.split(), Value.NAME), **others}
+    return {
+        **dict.fromkeys(plain.split(), FieldContent.PLAIN),
+        **dict.fromkeys(names.split(), FieldContent.NAME),
+        **others,
+    }
 
 
-def merged_fields(first: Fields | Value, second: Fields | Value) -> Any:
+def merged_fields(first: Fields | FieldContent, second: Fields | FieldContent) -> Any:
     """Return the fields that either retains. Where they disagree, `second` decides."""
-    if isinstance(first, Value) or isinstance(second, Value):
+    if isinstance(first, FieldContent) or isinstance(second, FieldContent):
         return second
     return {**first, **{name: merged_fields(first.get(name, {}), each) for name, each in second.items()}}
 
 
-def fields_of(struct: type[msgspec.Struct]) -> Fields:
-    """Return the fields that are read when an object is decoded as `struct`."""
+def fields_of_struct(struct: type[msgspec.Struct]) -> Fields:
     return {
-        field.encode_name: _nested_fields(field.type) or Value.PLAIN
+        field.encode_name: _nested_fields(field.type) or FieldContent.PLAIN
         for field in msgspec.structs.fields(struct)
     }
 
 
 def _nested_fields(annotation: Any) -> Fields | None:
     if isinstance(annotation, type) and issubclass(annotation, msgspec.Struct):
-        return fields_of(annotation)
+        return fields_of_struct(annotation)
     return next(filter(None, map(_nested_fields, get_args(annotation))), None)
 
 
 class ReadKind(NamedTuple):
-    """A kind, and what is `kept` of it besides its metadata. Of its annotations, only the named ones are,
-    `ADMISSION_GATES` and `INFER_GANG`.
+    """A kind that ganger only reads, with the fields that a log stores of it besides metadata (`kept`).
 
-    `kind.versions` are those that were checked against the types of its project. Others are read, too.
-    `narrow_status` leaves out of a status what `kept` cannot distinguish from the rest. `if_managed` names a
-    counter in the status that changes with every Pod. It is retained only if the spec has `managedBy`, since
-    the Pods may then be in another cluster. `derive` gets the name and the JSON of an object. It returns
-    fields that it computes from fields which must not be stored.
+    Only the named `annotations`, `ADMISSION_GATES` and `INFER_GANG` are stored. `kind.versions` are those
+    that were checked against the types of its project. Others are read, too. `narrow_status` leaves out of a
+    status what `kept` cannot distinguish from the rest. `if_managed` names a counter in the status that
+    changes with every Pod. It is retained only if the spec has `managedBy`, since the Pods may then be in
+    another cluster. `derive` gets the name and the JSON of an object. It returns fields that it computes from
+    fields which must not be stored.
     """
 
     kind: Kind

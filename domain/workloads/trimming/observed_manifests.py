@@ -20,7 +20,7 @@ from ganger.domain.kube.kinds import (
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.stored_manifests import (
     SYSTEM_ANNOTATION,
-    read_budget,
+    read_disruption_budget,
     read_group,
     read_namespace_labels,
     read_node,
@@ -33,7 +33,7 @@ from ganger.domain.workloads.trimming.trimmed_objects import (
     TrimmedCondition,
     TrimmedMetadata,
     TrimmedObject,
-    decode_whole,
+    decode_without_nulls,
 )
 
 GROUP_KINDS: Final = (POD_GROUP, COMPOSITE_POD_GROUP)
@@ -54,7 +54,7 @@ class _Named(msgspec.Struct, gc=False):
 
 
 def _no_check(key: str, body: msgspec.Raw) -> None:
-    """Accept any object: scheduling reads none of its fields."""
+    """Accept any object, for a kind of which scheduling reads no field."""
 
 
 _CHECKS: Final[Mapping[str, Callable[[str, msgspec.Raw], object]]] = {
@@ -63,7 +63,7 @@ _CHECKS: Final[Mapping[str, Callable[[str, msgspec.Raw], object]]] = {
     "CompositePodGroup": lambda _, body: read_group(body, "CompositePodGroup", arrival=0, created_us=0),
     "Workload": _no_check,
     "PriorityClass": lambda _, body: read_priority_class(body),
-    "PodDisruptionBudget": read_budget,
+    "PodDisruptionBudget": read_disruption_budget,
     "Namespace": lambda _, body: read_namespace_labels(body),
 }
 """The fold's parser for each kind that is not among CLAIM_KINDS."""
@@ -81,7 +81,7 @@ def check_readable(kind: Kind, key: str, body: msgspec.Raw) -> None:
 def decode_as(source: Source, form: type[Any]) -> Any:
     """`source` as `form`. Raises msgspec.ValidationError, which names the field that is wrong."""
     if isinstance(source, dict):
-        return msgspec.convert(decode_whole(source), form)
+        return msgspec.convert(decode_without_nulls(source), form)
     return msgspec.json.decode(source, type=form)
 
 
@@ -101,7 +101,7 @@ def convert_api_version(kind: Kind, version: str, body: msgspec.Raw) -> msgspec.
     """Convert the manifest `body`, observed in the API `version`, to the version that the log stores."""
     version = version.rpartition("/")[2]
     return (
-        msgspec.Raw(canonical_json(to_stored_version(kind, version, decode_whole(body))))
+        msgspec.Raw(canonical_json(to_stored_version(kind, version, decode_without_nulls(body))))
         if version in kind.converted
         else body
     )
@@ -109,7 +109,7 @@ def convert_api_version(kind: Kind, version: str, body: msgspec.Raw) -> msgspec.
 
 def slice_without_devices(source: Source) -> tuple[str, str, msgspec.Raw]:
     """Key, uid and manifest of a ResourceSlice that is not understood. Its pool stays complete with it."""
-    metadata, manifest = decode_as(source, TrimmedObject).metadata, decode_whole(source)
+    metadata, manifest = decode_as(source, TrimmedObject).metadata, decode_without_nulls(source)
     metadata.annotations = {NOT_UNDERSTOOD: "true"}
     for field in ("devices", "sharedCounters"):
         manifest["spec"].pop(field, None)
@@ -118,7 +118,7 @@ def slice_without_devices(source: Source) -> tuple[str, str, msgspec.Raw]:
 
 def user_written_fields(source: Source) -> dict[str, Any]:
     """Return what the authors of an object wrote: not its type, its status, nor what each write changes."""
-    manifest = decode_whole(source)
+    manifest = decode_without_nulls(source)
     metadata = manifest["metadata"]
     for field in ("apiVersion", "kind", "status"):
         manifest.pop(field, None)
@@ -130,11 +130,11 @@ def user_written_fields(source: Source) -> dict[str, Any]:
 
 
 def merge_written_fields(body: msgspec.Raw, written: dict[str, Any]) -> msgspec.Raw:
-    kept = decode_whole(body)
+    kept = decode_without_nulls(body)
     return msgspec.Raw(canonical_json(kept | written | {"metadata": kept["metadata"] | written["metadata"]}))
 
 
-def validate_name(name: str) -> str:
+def validate_indexable_name(name: str) -> str:
     """Return `name`. Raise ValueError if a database index cannot store it."""
     if "\0" in name or len(name) > _LONGEST_NAME:
         raise ValueError(f"a name must have at most {_LONGEST_NAME} characters, and no NUL")
@@ -146,7 +146,7 @@ def conditions_in(manifest: dict[str, Any]) -> list[TrimmedCondition]:
     return [msgspec.convert(each, TrimmedCondition) for each in found]
 
 
-def best_effort_key(source: Source) -> str:
+def best_effort_object_key(source: Source) -> str:
     """The key of an object that may not be readable, as far as it has one and an index takes it."""
     try:
         metadata = decode_as(source, _Named).metadata

@@ -70,15 +70,15 @@ def _parse_requirement(annotation: str, value: str) -> TopologyRequirement:
 
 def resolve_gang_topology(required: Iterable[TopologyRequirement], own_label: str | None) -> GangTopology:
     """Combine all that is `required` of a gang. `own_label` is the label that its group has already."""
-    found = sorted(set(required))
-    for each in found:
+    requirements = sorted(set(required))
+    for each in requirements:
         if not each.label:
             rule = "ganger can only keep a whole gang in one domain of a node label"
             return GangTopology(
                 own_label, f"{each.field} requires a topology that cannot be honoured: {rule}"
             )
-    labels = sorted({each.label for each in found} | ({own_label} if own_label else set()))
+    labels = sorted({each.label for each in requirements} | ({own_label} if own_label else set()))
     if len(labels) > 1:
         text = f"the gang requires the topologies {labels[0]} and {labels[1]}, but ganger can honour only one"
-        return GangTopology(own_label, f"{found[0].field}: {text}")
+        return GangTopology(own_label, f"{requirements[0].field}: {text}")
     return GangTopology(next(iter(labels), None))

@@ -77,8 +77,6 @@ def _serialized_default(value: str) -> Any:
 
 
 class TrimmedOwner(Trimmed, kw_only=True):
-    """An owner reference."""
-
     api_version: str = ""
     controller: bool = False
     kind: str
@@ -110,11 +108,10 @@ class TrimmedMetadata(Trimmed, kw_only=True):
 
     @property
     def key(self) -> str:
-        """`namespace/name`, or `name` without a namespace."""
         return f"{self.namespace}/{self.name}" if self.namespace else self.name
 
     @property
-    def declines_gang(self) -> bool:
+    def opts_out_of_gang(self) -> bool:
         """Whether its user wants no gang to be inferred from a Workload."""
         return (self.annotations or {}).get(INFER_GANG) == "false"
 
@@ -130,16 +127,12 @@ class TrimmedCondition(Trimmed):
 
 
 class TrimmedResources(Trimmed):
-    """The requests, limits and claims of a container or a Pod."""
-
     claims: list[dict[str, Any]] | None = None
     limits: dict[str, Quantity] | None = None
     requests: dict[str, Quantity] | None = None
 
 
 class TrimmedPort(Trimmed):
-    """A port of a container."""
-
     container_port: int | None = None
     host_ip: str | None = msgspec.field(default=None, name="hostIP")
     host_port: int | None = None
@@ -157,14 +150,10 @@ class TrimmedContainer(Trimmed):
 
 
 class TrimmedClaimSource(Trimmed):
-    """The PersistentVolumeClaim of a volume."""
-
     claim_name: str
 
 
 class TrimmedVolumeRequest(Trimmed):
-    """The requirements of a claim for its volume."""
-
     access_modes: list[str] | None = None
     resources: TrimmedResources | None = None
     selector: dict[str, Any] | None = None
@@ -218,14 +207,10 @@ class TrimmedClaimStatus(Trimmed):
 
 
 class TrimmedSchedulingGroup(Trimmed):
-    """The PodGroup that a Pod names."""
-
     pod_group_name: str | None = None
 
 
 class TrimmedPodSpec(Trimmed):
-    """A Pod's spec."""
-
     active_deadline_seconds: int | None = None
     affinity: dict[str, Any] | None = None
     containers: list[TrimmedContainer] | None = None
@@ -278,8 +263,6 @@ class TrimmedPodStatus(Trimmed):
 
 
 class TrimmedPod(Trimmed, kw_only=True):
-    """A Pod."""
-
     api_version: str = _serialized_default("v1")
     kind: str = _serialized_default("Pod")
     metadata: TrimmedMetadata
@@ -294,22 +277,16 @@ class TrimmedPod(Trimmed, kw_only=True):
 
 
 class TrimmedImage(Trimmed):
-    """An image that a node has."""
-
     names: list[str] | None = None
     size_bytes: int | None = None
 
 
 class TrimmedNodeSpec(Trimmed):
-    """A Node's spec."""
-
     taints: list[dict[str, Any]] | None = None
     unschedulable: bool | None = None
 
 
 class TrimmedNodeStatus(Trimmed):
-    """A Node's status."""
-
     allocatable: dict[str, Quantity] | None = None
     capacity: dict[str, Quantity] | None = None
     conditions: list[TrimmedCondition] | None = None
@@ -317,8 +294,6 @@ class TrimmedNodeStatus(Trimmed):
 
 
 class TrimmedNode(Trimmed, kw_only=True):
-    """A Node."""
-
     api_version: str = _serialized_default("v1")
     kind: str = _serialized_default("Node")
     metadata: TrimmedMetadata
@@ -326,9 +301,7 @@ class TrimmedNode(Trimmed, kw_only=True):
     status: TrimmedNodeStatus = msgspec.field(default_factory=TrimmedNodeStatus)
 
 
-class Reference(Trimmed, kw_only=True):
-    """The object that a Kubernetes Event is about."""
-
+class EventObjectRef(Trimmed, kw_only=True):
     api_version: str = ""
     kind: str = ""
     name: str = ""
@@ -337,19 +310,14 @@ class Reference(Trimmed, kw_only=True):
 
     @property
     def key(self) -> str:
-        """`namespace/name`, or `name` without a namespace."""
         return f"{self.namespace}/{self.name}" if self.namespace else self.name
 
 
 class EventSource(Trimmed):
-    """The component that wrote a Kubernetes Event."""
-
     component: str = ""
 
 
 class EventSeries(Trimmed):
-    """The number of repetitions of an Event, and the time of the last one."""
-
     count: int = 0
     last_observed_time: str | None = None
 
@@ -364,13 +332,13 @@ class TrimmedEvent(Trimmed, kw_only=True):
     deprecated_source: EventSource | None = None
     event_time: str | None = None
     first_timestamp: str | None = None
-    involved_object: Reference | None = None
+    involved_object: EventObjectRef | None = None
     last_timestamp: str | None = None
     message: str = ""
     metadata: TrimmedMetadata
     note: str = ""
     reason: str = ""
-    regarding: Reference | None = None
+    regarding: EventObjectRef | None = None
     reporting_component: str = ""
     reporting_controller: str = ""
     series: EventSeries | None = None
@@ -378,9 +346,8 @@ class TrimmedEvent(Trimmed, kw_only=True):
     type: str = ""
 
     @property
-    def about(self) -> Reference:
-        """The object that the Event is about."""
-        return self.involved_object or self.regarding or Reference()
+    def subject_ref(self) -> EventObjectRef:
+        return self.involved_object or self.regarding or EventObjectRef()
 
     @property
     def text(self) -> str:
@@ -394,8 +361,7 @@ class TrimmedEvent(Trimmed, kw_only=True):
         return (self.reporting_component or self.reporting_controller or source.component)[:_LONGEST_REPORTER]
 
     @property
-    def times(self) -> int:
-        """The number of times that the Event has occurred."""
+    def occurrence_count(self) -> int:
         return max(
             self.count or 1, self.deprecated_count or 1, 1 if self.series is None else self.series.count
         )
@@ -430,6 +396,5 @@ def to_plain_json(value: Any) -> Any:
 _decode: Final = msgspec.json.Decoder(float_hook=Decimal).decode
 
 
-def decode_whole(source: Source) -> dict[str, Any]:
-    """Return all of `source` as plain data, without null fields."""
+def decode_without_nulls(source: Source) -> dict[str, Any]:
     return dict(to_plain_json(source if isinstance(source, dict) else _decode(source)))

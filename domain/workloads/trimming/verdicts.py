@@ -48,7 +48,6 @@ def verdicts_of_pod(pod: TrimmedPod) -> Iterator[ReportedVerdict]:
 
 
 def verdicts_of_group(conditions: Iterable[TrimmedCondition]) -> list[ReportedVerdict]:
-    """Return a verdict for each condition of a PodGroup or CompositePodGroup."""
     return [
         verdict_from_condition(condition, DEFAULT_SCHEDULER) for condition in conditions if condition.type
     ]
@@ -70,12 +69,18 @@ def refusal_from_event(event: TrimmedEvent, condition: str, scheduler: str) -> R
     since, last = (
         None if time is None else parse_rfc3339(time) for time in (event.first_time, event.last_time)
     )
-    return ReportedVerdict(condition, "False", event.reason, event.text, scheduler, since, event.times, last)
+    return ReportedVerdict(
+        condition, "False", event.reason, event.text, scheduler, since, event.occurrence_count, last
+    )
 
 
 def repeat_count_verdict(event: TrimmedEvent, condition: str, scheduler: str) -> ReportedVerdict | None:
     """Return a verdict without a message that counts the repeats of `event`; None if there are none."""
-    return None if event.times < 2 else refusal_from_event(event, condition, scheduler)._replace(message="")
+    return (
+        None
+        if event.occurrence_count < 2
+        else refusal_from_event(event, condition, scheduler)._replace(message="")
+    )
 
 
 def kube_scheduler_event_verdict(event: TrimmedEvent) -> ReportedVerdict | None:
@@ -84,9 +89,9 @@ def kube_scheduler_event_verdict(event: TrimmedEvent) -> ReportedVerdict | None:
     A condition does not change when a Pod is refused again; the Event counts. Only the Event of a preempted
     Pod names the one that takes its place.
     """
-    if event.about.kind == "Pod" and event.reason == "Preempted":
+    if event.subject_ref.kind == "Pod" and event.reason == "Preempted":
         return refusal_from_event(event, EVENT, event.reporter)._replace(status="True")
-    if event.about.kind != "Pod" or event.reason != "FailedScheduling" or event.times < 2:
+    if event.subject_ref.kind != "Pod" or event.reason != "FailedScheduling" or event.occurrence_count < 2:
         return None
     # It uses the scheduler's reason to report that it adds no node.
     if event.reporter.startswith("karpenter"):

@@ -19,12 +19,12 @@ from ganger.domain.workloads.validation.templates import (
 
 
 def replica_or_daemon_set_faults(workload: apps.ReplicaSet | apps.DaemonSet) -> Faults:
-    return _spec_faults(workload.spec or apps.CommonSpec())
+    return _common_spec_faults(workload.spec or apps.CommonSpec())
 
 
 def deployment_faults(deployment: apps.Deployment) -> Faults:
     spec = deployment.spec or apps.DeploymentSpec()
-    yield from _spec_faults(spec)
+    yield from _common_spec_faults(spec)
     if (strategy := spec.strategy) is not None:
         yield from enum_faults("spec.strategy.type", strategy.type, ("Recreate", "RollingUpdate"))
         if strategy.type == "Recreate" and strategy.rolling_update is not None:
@@ -34,7 +34,7 @@ def deployment_faults(deployment: apps.Deployment) -> Faults:
 
 def stateful_set_faults(stateful_set: apps.StatefulSet) -> Faults:
     spec, name = stateful_set.spec or apps.StatefulSetSpec(), stateful_set.meta.name or ""
-    yield from _spec_faults(spec, [each.meta.name or "" for each in spec.volume_claim_templates or ()])
+    yield from _common_spec_faults(spec, [each.meta.name or "" for each in spec.volume_claim_templates or ()])
     yield from enum_faults(
         "spec.podManagementPolicy", spec.pod_management_policy, ("OrderedReady", "Parallel")
     )
@@ -42,7 +42,7 @@ def stateful_set_faults(stateful_set: apps.StatefulSet) -> Faults:
         yield from (faults.invalid("metadata.name", name, text) for text in names.dns_label_errors(name))
 
 
-def _spec_faults(spec: apps.CommonSpec, claimed: Collection[str] = ()) -> Faults:
+def _common_spec_faults(spec: apps.CommonSpec, claimed: Collection[str] = ()) -> Faults:
     pod = pod_from_template(spec.template)
     yield from negative_value_faults("spec", spec)
     yield from pod_selector_faults("spec", spec.selector, pod)

@@ -78,13 +78,13 @@ def cron_time_zone_faults(new: Mapping[str, Any], old: Mapping[str, Any]) -> Fau
         yield faults.invalid("spec.schedule", schedule, "cannot use TZ or CRON_TZ: set spec.timeZone instead")
 
 
-def job_spec_faults(path: str, spec: JobSpec, pod: Pod, claimed: Collection[str] = ()) -> Faults:
+def job_spec_faults(path: str, spec: JobSpec, pod: Pod, claim_volumes: Collection[str] = ()) -> Faults:
     yield from negative_value_faults(path, spec)
     yield from _completion_mode_faults(path, spec)
     yield from _failure_policy_faults(path, spec)
     yield from _gang_policy_faults(f"{path}.scheduling.schedulingPolicy", spec)
     at, policy = f"{path}.template.spec.restartPolicy", pod.ensured_spec.restart_policy
-    yield from (each for each in template_faults(f"{path}.template", pod, claimed) if each.field != at)
+    yield from (each for each in template_faults(f"{path}.template", pod, claim_volumes) if each.field != at)
     if policy == "Always":
         yield faults.required(at, 'valid values: "OnFailure", "Never"')
     elif policy == "OnFailure" and spec.pod_failure_policy is not None:

@@ -29,7 +29,7 @@ _RANGE: Final = re.compile(r"(?:[*?](-[^/]*)?|([^-/]+)(?:-([^-/]+))?)(?:/(\+?[0-
 
 
 class CronSchedule(NamedTuple):
-    """Either the seconds between runs, or the values of the five `fields`, with None for a star."""
+    """A parsed schedule: an interval in seconds, or the values of five `fields` (None for a star)."""
 
     every_s: int = 0
     fields: tuple[tuple[int, ...] | None, ...] = ()

@@ -15,8 +15,8 @@ from ganger.domain.admission import faults
 from ganger.domain.admission.api_types.core import Pod, PodTemplateSpec
 from ganger.domain.admission.api_types.go_types import TypeFault, WrongTypes, to_plain_json
 from ganger.domain.admission.api_types.meta import DEFAULT_NAMESPACE, Object, meta_faults
-from ganger.domain.admission.api_types.opaque_fields import unknown_opaque_fields
-from ganger.domain.admission.api_types.structs import Struct, unknown_fields
+from ganger.domain.admission.api_types.opaque_fields import misspelt_untyped_field_paths
+from ganger.domain.admission.api_types.structs import Struct, unknown_field_paths
 from ganger.domain.admission.claims.checks import Faults
 from ganger.domain.errors import BadRequest, FieldError
 from ganger.domain.kube.kinds import POD
@@ -26,7 +26,7 @@ from ganger.domain.workloads.jobs.pods_of_jobs import qualified_kind
 from ganger.domain.workloads.jobs.reader import FieldPath, JobReader
 from ganger.domain.workloads.jobs.readers.batch import JOB_SPEC
 from ganger.domain.workloads.read_kinds.pod_templates import template_fields
-from ganger.domain.workloads.trimming.declaration import Fields, Value
+from ganger.domain.workloads.trimming.declaration import FieldContent, Fields
 from ganger.domain.workloads.validation import apps, batch
 from ganger.domain.workloads.validation.apps_rules import (
     deployment_faults,
@@ -42,8 +42,8 @@ from ganger.domain.workloads.validation.batch_rules import (
 )
 from ganger.domain.workloads.validation.placeholders import walk_leaf_values
 from ganger.domain.workloads.validation.templates import (
+    non_scheduling_field_faults,
     pod_from_template,
-    runtime_field_faults,
     template_faults,
 )
 from ganger.domain.workloads.validation.unread_fields import misspelled_fields, unknown_resource_fields
@@ -63,7 +63,7 @@ _BUILT_IN: Final[Mapping[str, tuple[type[Object], Callable[[Any], Faults]]]] = {
     "Job.batch": (batch.BatchJob, job_faults),
     "Pod": (
         Pod,
-        lambda pod: runtime_field_faults(pod.ensured_spec),
+        lambda pod: non_scheduling_field_faults(pod.ensured_spec),
     ),  # the cluster that admits it checks the rest
     "ReplicaSet.apps": (apps.ReplicaSet, replica_or_daemon_set_faults),
     "StatefulSet.apps": (apps.StatefulSet, stateful_set_faults),
@@ -81,7 +81,7 @@ _CLAIM_NAME: Final = re.compile(r"\.volumeClaim\w+\[.*\.metadata\.name$")
 
 
 class _WrittenTemplate(NamedTuple):
-    """The template of a Pod or, if `is_of_job`, of a Job, at `path` in a manifest."""
+    """A Pod template or, if `is_of_job`, a Job template, with its `path` in a manifest."""
 
     path: FieldPath
     fields: Any
@@ -94,9 +94,9 @@ def manifest_faults(manifest: Mapping[str, Any], readers: _Readers, *, is_accept
     If it `is_accepted` by an API server, an unknown field is no error.
     """
     kind = qualified_kind(manifest)
-    if kind not in _BUILT_IN and _declared_fields(kind, readers) is None:
+    if kind not in _BUILT_IN and _find_declared_fields_of_kind(kind, readers) is None:
         return
-    found = [fault for fault, is_certain in _faults_with_certainty(manifest, readers) if is_certain]
+    found = [fault for fault, is_certain in _faults_with_is_certain_flag(manifest, readers) if is_certain]
     unknown = [] if is_accepted else list(filter(_is_unknown_field, found))
     yield from (
         unknown or [each for each in found if not _is_unknown_field(each)] or _quantity_faults(manifest)
@@ -123,21 +123,25 @@ def describe_possible_mistakes(manifest: Mapping[str, Any], readers: _Readers) -
     """Yield a clause for each part of a job that was not refused, and that may still be a mistake."""
     if is_built_in_kind(manifest):
         return
-    for fault, is_certain in _faults_with_certainty(manifest, readers):
-        if _is_misplaced_resource(manifest, fault):
+    for fault, is_certain in _faults_with_is_certain_flag(manifest, readers):
+        if _is_misplaced_limit_or_request(manifest, fault):
             yield f"its unknown field {fault.field} looks like misplaced limits or requests"
         elif not (is_certain or _is_unknown_field(fault)):
             yield f"its Pods are refused unless its operator mends this: {fault}"
     for path, each in _embedded_objects(manifest):
-        for below, name in misspelled_fields(each, _declared_fields(qualified_kind(each), readers) or {}):
+        for below, name in misspelled_fields(
+            each, _find_declared_fields_of_kind(qualified_kind(each), readers) or {}
+        ):
             yield f"its field {format_path((*path, *below))} is not read, and may be a misspelling of {name}"
 
 
-def manifest_warnings(manifest: Mapping[str, Any], readers: _Readers) -> Iterator[str]:
+def unknown_field_warnings(manifest: Mapping[str, Any], readers: _Readers) -> Iterator[str]:
     """Yield a warning for each unknown field of a job that was not refused."""
     if qualified_kind(manifest) in readers and not is_built_in_kind(manifest):
         unknown = (
-            fault.field for fault, _ in _faults_with_certainty(manifest, readers) if _is_unknown_field(fault)
+            fault.field
+            for fault, _ in _faults_with_is_certain_flag(manifest, readers)
+            if _is_unknown_field(fault)
         )
         yield from (f"{field} is an {_UNKNOWN}" for field in unknown)
 
@@ -149,7 +153,7 @@ def pod_template_paths(manifest: Mapping[str, Any], readers: _Readers) -> Iterat
             yield (*template.path, "spec", "template") if template.is_of_job else template.path
 
 
-def _faults_with_certainty(
+def _faults_with_is_certain_flag(
     manifest: Mapping[str, Any], readers: _Readers
 ) -> Iterator[tuple[FieldError, bool]]:
     for path, each in _embedded_objects(manifest):
@@ -157,14 +161,14 @@ def _faults_with_certainty(
             yield from ((_prefix_fault_path(path, fault), True) for fault in _built_in_kind_faults(each))
             continue
         claimed = {str(name) for at, *_, name in walk_leaf_values(each) if _CLAIM_NAME.search(at)}
-        for stray in unknown_resource_fields(each, _declared_fields(kind, readers) or {}):
+        for stray in unknown_resource_fields(each, _find_declared_fields_of_kind(kind, readers) or {}):
             yield faults.forbidden(format_path((*path, *stray)), _UNKNOWN), True
         reader = readers.get(kind)
         is_of_set = reader is not None and reader.labelled_child == "StatefulSet"
         for template in _templates_of_object(each, readers, path):
             is_final = kind == POD.name or (template.is_of_job and reader is not None)
-            for fault in _template_faults(template, claimed, is_of_set=is_of_set):
-                is_certain = is_final or not _operator_can_fix(fault)
+            for fault in _pod_or_job_template_faults(template, claimed, is_of_set=is_of_set):
+                is_certain = is_final or not _operator_may_supply_field(fault)
                 if _is_unknown_field(fault):
                     is_certain = not (reader and reader.preserves_unknown_fields)
                 elif is_of_set and fault.field.endswith(".restartPolicy"):
@@ -172,7 +176,7 @@ def _faults_with_certainty(
                 yield _prefix_fault_path(template.path, fault), is_certain
 
 
-def _declared_fields(kind: str, readers: _Readers) -> Fields | None:
+def _find_declared_fields_of_kind(kind: str, readers: _Readers) -> Fields | None:
     """Return the declared fields of a kind of job, or of a kind that a job takes its templates from."""
     declared = (one for each in readers.values() for one in (each.declared, *each.named_kinds))
     return next((each.kept for each in declared if each.name == kind), None)
@@ -182,14 +186,14 @@ def _is_unknown_field(fault: FieldError) -> bool:
     return str(fault).endswith(_UNKNOWN)
 
 
-def _is_misplaced_resource(manifest: Mapping[str, Any], fault: FieldError) -> bool:
+def _is_misplaced_limit_or_request(manifest: Mapping[str, Any], fault: FieldError) -> bool:
     """Return whether an unknown field is `limits` or `requests`, contains them, or stands in their place."""
     paths = (f"{path}." for path, *_ in walk_leaf_values(manifest))
     below = (path for path in paths if path.startswith((f"{fault.field}.", f"{fault.field}[")))
     return _is_unknown_field(fault) and any(map(_RESOURCE_PATH.search, below))
 
 
-def _operator_can_fix(fault: FieldError) -> bool:
+def _operator_may_supply_field(fault: FieldError) -> bool:
     is_wrong_value = fault.reason in ("FieldValueInvalid", "FieldValueDuplicate", "FieldValueForbidden")
     return not is_wrong_value and _OPERATOR_SET_FIELDS.search(fault.field) is not None
 
@@ -203,7 +207,7 @@ def _embedded_objects(manifest: Mapping[str, Any]) -> Iterator[tuple[FieldPath, 
 def _find_template_fields(
     value: Any, path: FieldPath, is_wanted: Callable[[Mapping[str, Any]], bool]
 ) -> Iterator[tuple[FieldPath, Mapping[str, Any]]]:
-    """Yield the wanted values of the fields called `template`."""
+    """Yield the path and value of each nested field called `template` that passes `is_wanted`."""
     items = (
         value.items() if isinstance(value, Mapping) else enumerate(value if isinstance(value, list) else ())
     )
@@ -217,8 +221,8 @@ def _find_template_fields(
 def _templates_of_object(
     whole: Mapping[str, Any], readers: _Readers, path: FieldPath
 ) -> Iterator[_WrittenTemplate]:
-    if (kept := _declared_fields(kind := qualified_kind(whole), readers)) is not None:
-        yield from _declared_templates(whole, kept, path)
+    if (kept := _find_declared_fields_of_kind(kind := qualified_kind(whole), readers)) is not None:
+        yield from _templates_at_declared_paths(whole, kept, path)
     elif kind == POD.name:
         yield _WrittenTemplate(path, {part: whole.get(part) for part in ("metadata", "spec")})
     else:
@@ -230,13 +234,13 @@ def _has_containers(template: Mapping[str, Any]) -> bool:
     return isinstance(spec := template.get("spec"), Mapping) and "containers" in spec
 
 
-def _declared_templates(
-    value: Any, declared: Fields | Value | None, path: FieldPath, *, is_top: bool = True
+def _templates_at_declared_paths(
+    value: Any, declared: Fields | FieldContent | None, path: FieldPath, *, is_top: bool = True
 ) -> Iterator[_WrittenTemplate]:
     if isinstance(value, list):
         for index, item in enumerate(value):
-            yield from _declared_templates(item, declared, (*path, index), is_top=False)
-    elif declared is Value.POD_TEMPLATE and value:
+            yield from _templates_at_declared_paths(item, declared, (*path, index), is_top=False)
+    elif declared is FieldContent.POD_TEMPLATE and value:
         yield _WrittenTemplate(path, value)
     elif isinstance(declared, Mapping) and isinstance(value, Mapping):
         if declared.get("spec") == template_fields(())["spec"]:  # a role that is its own template
@@ -246,12 +250,14 @@ def _declared_templates(
             yield _WrittenTemplate(path, value, is_of_job=True)
             return
         for name, inner in value.items():
-            yield from _declared_templates(
+            yield from _templates_at_declared_paths(
                 inner, declared.get(name, declared.get("*")), (*path, name), is_top=False
             )
 
 
-def _template_faults(template: _WrittenTemplate, claimed: Collection[str], *, is_of_set: bool) -> Faults:
+def _pod_or_job_template_faults(
+    template: _WrittenTemplate, claimed: Collection[str], *, is_of_set: bool
+) -> Faults:
     if not template.is_of_job:
         faults_in = replica_template_faults if is_of_set else template_faults
         return _parse_and_validate(
@@ -292,7 +298,7 @@ def _parse_and_validate(struct: type[_S], value: Any, check: Callable[[_S], Faul
         made = struct.read(value)
     except WrongTypes as wrong:
         return [_wrong_type_fault(value, each) for each in wrong.faults]
-    paths = (*unknown_fields(made), *unknown_opaque_fields(made))
+    paths = (*unknown_field_paths(made), *misspelt_untyped_field_paths(made))
     unknown = [faults.forbidden(path, _UNKNOWN) for path in sorted(paths) if not _GATED_FIELDS.search(path)]
     return [*unknown, *check(made)]
 

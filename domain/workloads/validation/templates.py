@@ -21,21 +21,21 @@ _DNS_POLICIES = ("ClusterFirstWithHostNet", "ClusterFirst", "Default", "None")
 
 def pod_from_template(template: PodTemplateSpec | None) -> Pod:
     """Return a Pod of `template`, with its defaults. It shares nothing with the template."""
-    given = template or PodTemplateSpec()
-    written = given.metadata or ObjectMeta()
+    source = template or PodTemplateSpec()
+    written = source.metadata or ObjectMeta()
     metadata = {"name": "a", "namespace": "a", "labels": written.labels, "annotations": written.annotations}
-    pod = Pod.read({"metadata": metadata, "spec": (given.spec or PodSpec()).dump()})
+    pod = Pod.read({"metadata": metadata, "spec": (source.spec or PodSpec()).dump()})
     set_defaults(pod)
     return pod
 
 
 def template_faults(path: str, pod: Pod, claimed: Collection[str] = ()) -> Faults:
-    """The errors in the template of `pod`, at `path`. Its controller adds the volumes that are `claimed`."""
-    for fault in (*pod_faults(pod), *runtime_field_faults(pod.ensured_spec, claimed)):
+    """Yield the errors of the Pod template at `path`. Its controller adds the `claimed` volumes."""
+    for fault in (*pod_faults(pod), *non_scheduling_field_faults(pod.ensured_spec, claimed)):
         yield replace(fault, field=f"{path}.{fault.field}")
 
 
-def runtime_field_faults(spec: PodSpec, claimed: Collection[str] = ()) -> Faults:
+def non_scheduling_field_faults(spec: PodSpec, claimed: Collection[str] = ()) -> Faults:
     """Yield the common errors in the fields of a Pod that no scheduler reads."""
     volumes = {*claimed, *(volume.name or "" for volume in spec.volumes or ())}
     for path, container in containers_with_paths(spec):
@@ -70,11 +70,11 @@ def _container_faults(path: str, container: Container, volumes: Collection[str])
 
 
 def pod_selector_faults(path: str, selector: LabelSelector | None, pod: Pod) -> Faults:
-    """The errors in the `selector` of the spec at `path`, whose template makes `pod`."""
+    """Yield errors if the selector at `path` is missing, invalid, or does not match the labels of `pod`."""
     labels = pod.meta.labels or {}
     if selector is None:
         yield faults.required(f"{path}.selector")
-    elif found := meta.selector_faults(f"{path}.selector", selector):
+    elif found := meta.label_selector_faults(f"{path}.selector", selector):
         yield from found
     elif not selects_labels(parse_selector(selector.dump()), labels):
         rule = "`selector` does not match template `labels`"
@@ -82,7 +82,6 @@ def pod_selector_faults(path: str, selector: LabelSelector | None, pod: Pod) -> 
 
 
 def enum_faults(path: str, value: str | None, supported: Sequence[str]) -> Faults:
-    """Yield an error if `value` is set, and is not `supported`."""
     if value and value not in supported:
         yield faults.not_supported(path, value, supported)
 

@@ -38,7 +38,7 @@ _PLACEMENT_FIELDS: Final = ("nodeSelector", "tolerations", "schedulingGates")
 def validate_update(
     declared: ReadKind, manifest: dict[str, Any], stored: Json, minor: int
 ) -> tuple[dict[str, Any], list[str]]:
-    """Return `manifest` as it replaces the `stored` object, and warnings.
+    """Validate an update of `stored` to `manifest`; return the manifest to store, and warnings.
 
     `minor` is the version of Kubernetes, or 0. Raises BadRequest if `manifest` changes an immutable field.
     """
@@ -56,7 +56,7 @@ def validate_update(
     after = _normalized_template(new) or {}
     if old.get("suspend"):
         resizes = not 0 < minor < _RESIZE_MINOR
-        fixed = (_immutable_while_suspended(each, resizes=resizes) for each in (after, before))
+        fixed = (_part_immutable_while_suspended(each, resizes=resizes) for each in (after, before))
         raise_if_invalid(manifest, _job_update_faults(new, old, *fixed))
         if minor or _container_resources(after) == _container_resources(before):
             return manifest, []
@@ -80,19 +80,21 @@ def _job_update_faults(new: Json, old: Json, after: Json, before: Json) -> Fault
     completions = old.get("completions", None if "parallelism" in old else 1)
     is_elastic = new.get("completionMode") == INDEXED and new.get("completions") == new.get("parallelism", 1)
     if new.get("completions", completions) != completions and not is_elastic:
-        yield _immutable_fault("spec.completions", new["completions"])
+        yield _immutable_field_error("spec.completions", new["completions"])
     if (mode := new.get("completionMode", NON_INDEXED)) != old.get("completionMode", NON_INDEXED):
-        yield _immutable_fault("spec.completionMode", mode)
+        yield _immutable_field_error("spec.completionMode", mode)
     for field in ("managedBy", "scheduling"):
         if field in new:
-            for path, value in _changed_fields(f"spec.{field}", new[field], old.get(field), stated=True):
+            for path, value in _changed_paths_and_values(
+                f"spec.{field}", new[field], old.get(field), stated=True
+            ):
                 if not path.endswith(".gang.minCount"):
-                    yield _immutable_fault(path, value)
+                    yield _immutable_field_error(path, value)
     for part, stated in (("metadata", True), ("spec", False)):
-        found = _changed_fields(
+        found = _changed_paths_and_values(
             f"spec.template.{part}", after.get(part, {}), before.get(part, {}), stated=stated
         )
-        yield from (_immutable_fault(path, value) for path, value in found)
+        yield from (_immutable_field_error(path, value) for path, value in found)
 
 
 def _apps_update_faults(written: Json, new: Json, old: Json, before: Json) -> Faults:
@@ -102,17 +104,17 @@ def _apps_update_faults(written: Json, new: Json, old: Json, before: Json) -> Fa
     """
     labels = before.get("metadata", {}).get("labels")
     if labels and not selects_labels(parse_selector(written["selector"]), labels):
-        yield _immutable_fault("spec.selector", written["selector"])
+        yield _immutable_field_error("spec.selector", written["selector"])
     if (policy := new.get("podManagementPolicy") or "OrderedReady") != (
         old.get("podManagementPolicy") or "OrderedReady"
     ):
-        yield _immutable_fault("spec.podManagementPolicy", policy)
+        yield _immutable_field_error("spec.podManagementPolicy", policy)
     claims = [each.get("volumeClaimTemplates") or [] for each in (new, old)]
-    for path, value in _changed_fields("spec.volumeClaimTemplates", *claims, stated=True):
-        yield _immutable_fault(path, value)
+    for path, value in _changed_paths_and_values("spec.volumeClaimTemplates", *claims, stated=True):
+        yield _immutable_field_error(path, value)
 
 
-def _immutable_fault(path: str, value: Any) -> FieldError:
+def _immutable_field_error(path: str, value: Any) -> FieldError:
     rule = f"{faults.MUST_BE_IMMUTABLE}, and the object exists already: delete it first, or use another name"
     return faults.invalid(path, "..." if isinstance(value, dict | list) else value, rule)
 
@@ -145,7 +147,7 @@ def _drop_empty_values(value: Any) -> Any:
     return {key: each for key, each in inner.items() if each}
 
 
-def _immutable_while_suspended(template: Json, *, resizes: bool) -> Json:
+def _part_immutable_while_suspended(template: Json, *, resizes: bool) -> Json:
     """The part of a template that is immutable also while its Job is suspended."""
     spec = {field: value for field, value in template["spec"].items() if field not in _PLACEMENT_FIELDS}
     spec["affinity"] = {**spec.get("affinity", {}), "nodeAffinity": None}
@@ -159,15 +161,17 @@ def _container_resources(template: Json) -> list[Any]:
     return [each.get("resources") for each in (*spec["containers"], *spec.get("initContainers", ()))]
 
 
-def _changed_fields(path: str, new: Any, old: Any, *, stated: bool) -> Iterator[tuple[str, Any]]:
+def _changed_paths_and_values(path: str, new: Any, old: Any, *, stated: bool) -> Iterator[tuple[str, Any]]:
     """Yield the path and new value of each change. With `stated`, fields absent from `new` are ignored."""
     if isinstance(new, dict) and isinstance(old, dict):
         for field in sorted(new if stated else {*new, *old}):
             if field != "requests" or new.get("limits") == old.get("limits"):  # else they follow the limits
-                yield from _changed_fields(f"{path}.{field}", new.get(field), old.get(field), stated=stated)
+                yield from _changed_paths_and_values(
+                    f"{path}.{field}", new.get(field), old.get(field), stated=stated
+                )
     elif isinstance(new, list) and isinstance(old, list) and len(new) == len(old):
         for index, pair in enumerate(zip(new, old, strict=True)):
-            yield from _changed_fields(f"{path}[{index}]", *pair, stated=stated)
+            yield from _changed_paths_and_values(f"{path}[{index}]", *pair, stated=stated)
     elif new != old and not (".resources." in path and _are_equal_quantities(new, old)):
         yield path, new
 

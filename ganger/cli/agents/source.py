@@ -11,7 +11,7 @@ from ganger.cli.source.cached_source import CachedSource
 from ganger.cli.source.choose import Questions
 from ganger.cli.source.local_questions import LocalQuestions
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.workloads.read_scope import is_single_moment
+from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.worker.clocks import wall_us
 
 
@@ -25,7 +25,9 @@ class OpenQuestion(NamedTuple):
     @property
     def is_one_moment(self) -> bool:
         """Whether the source is known to be a list, which has no past."""
-        return isinstance(self.questions, LocalQuestions) and is_single_moment(self.questions.cluster.state)
+        return isinstance(self.questions, LocalQuestions) and is_snapshot_without_history(
+            self.questions.cluster.state
+        )
 
 
 class ServedSource(CachedSource):

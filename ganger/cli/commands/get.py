@@ -12,7 +12,7 @@ from ganger.cli.source.choose import Objects, open_objects
 from ganger.cli.source.objects import ApiObject, labels_of
 from ganger.cli.targets import NamedObject, parse_targets
 from ganger.domain.admission.label_selectors import LabelSelector, matches_labels
-from ganger.domain.kube.kinds import Kind, readable_kind_named
+from ganger.domain.kube.kinds import Kind, kind_or_event_named
 from ganger.history.lookup.find import found_in_clause
 from ganger.tables.printer_columns import Header
 
@@ -53,7 +53,7 @@ def command(
     KIND is a kind in singular or plural, or its short name: pods, po, podgroup, pg, node, no, events.
     Several kinds are joined by commas. KIND/NAME works, too.
     """
-    targets = parse_targets(words, namespace, readable_kind_named)
+    targets = parse_targets(words, namespace, kind_or_event_named)
     if any(target.name for target in targets) and (all_namespaces or selector):
         raise click.UsageError("give either names or -A and -l, not both")
     place = None if all_namespaces else namespace

@@ -21,7 +21,7 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.pods_of_jobs import qualified_kind
 from ganger.domain.workloads.jobs.registry import readers_with
 from ganger.domain.workloads.kubectl_apply import validate_kinds_installed
-from ganger.domain.workloads.own_kinds import as_manifest, is_job_kind_manifest
+from ganger.domain.workloads.user_job_kinds import is_job_kind_manifest, job_kind_to_manifest
 from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.deleted_jobs import delete_from_fork
 from ganger.whatif.node_changes import NodeChanges, NodeCopies
@@ -125,7 +125,7 @@ def read_change_manifests(
         paths, recursive=recursive, also=also, if_saved_cluster=if_saved_cluster, through=through
     )
     kinds = set(map(qualified_kind, found[:]))
-    used = (as_manifest(each) for each in declarations if each.job_kind.qualified_name in kinds)
+    used = (job_kind_to_manifest(each) for each in declarations if each.declared_kind.qualified_name in kinds)
     first = (Document(value=each, source="--kinds", index=1, line=1) for each in used)
     return Manifests([*first, *found.documents], found.skipped)
 

@@ -21,7 +21,7 @@ from ganger.cli.settings import DEFAULT_CLUSTER
 from ganger.domain.describing.difference import StateDifference
 from ganger.domain.describing.queue_listing import QueueListing
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.kube.locations import mask_secrets
+from ganger.domain.kube.url_masking import mask_secrets
 from ganger.domain.kube.wording import HIDDEN
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import Event

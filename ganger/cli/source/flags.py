@@ -14,7 +14,7 @@ import click
 from click.core import ParameterSource
 
 from ganger.cli.settings import ObservedCluster, Settings
-from ganger.domain.kube.locations import mask_secrets
+from ganger.domain.kube.url_masking import mask_secrets
 from ganger.sources.api_server.overrides import NO_OVERRIDES, Overrides
 
 _OPTIONS: Final = {

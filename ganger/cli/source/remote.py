@@ -103,9 +103,9 @@ class RemoteObjects:
         path = kube_api_path(kind, place, name, manifest["apiVersion"])
         before = self._get_if_exists(path) if name else None
         if before is not None and kind in CLAIM_KINDS:
-            from ganger.domain.admission.admit import with_controller_fields  # slow, seldom needed
+            from ganger.domain.admission.admit import merge_controller_written_fields  # slow, seldom needed
 
-            manifest = with_controller_fields(manifest, before)
+            manifest = merge_controller_written_fields(manifest, before)
         after = self._client.request(
             "POST" if before is None else "PUT",
             collection_path if before is None else path,

@@ -4,18 +4,18 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import root_group_of
-from ganger.domain.workloads.jobs.makers import Makers
-from ganger.domain.workloads.jobs.ownership import namespaces_in, ownership_in, pods_and_groups_in
+from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
+from ganger.domain.workloads.jobs.ownership import namespaces_in, ownership_index_for, pods_and_groups_in
 from ganger.worker.cluster import Cluster
 
 
-def job_of(cluster: Cluster, state: State, record: Pod | Group, makers: Makers | None = None) -> Ref:
+def job_of(cluster: Cluster, state: State, record: Pod | Group, makers: OwnerLookup | None = None) -> Ref:
     """The highest owner of `record`; without one, the root of its groups, or else the Pod itself.
 
     A group without an owner belongs to the job that has made all of its Pods. A copy of the cluster needs
     its own `makers`.
     """
-    ownership = ownership_in(state, makers or Makers.of(cluster), record.namespace)
+    ownership = ownership_index_for(state, makers or OwnerLookup.for_cluster(cluster), record.namespace)
     if (node := ownership.node_of.get(record.subject)) is not None:
         return node.owner_chain[-1].ref
     root = root_group_of(state, record)
@@ -25,7 +25,9 @@ def job_of(cluster: Cluster, state: State, record: Pod | Group, makers: Makers |
         return node.owner_chain[-1].ref
     if isinstance(record, Group):
         pods = (
-            pod for leaf in state.leaves_of(root.kind, root.key) for pod in ownership.members.get(leaf, ())
+            pod
+            for leaf in state.leaf_group_keys(root.kind, root.key)
+            for pod in ownership.members.get(leaf, ())
         )
         nodes = {ownership.node_of.get(pod.subject) for pod in pods}
         jobs = {None if each is None else each.owner_chain[-1].ref for each in nodes}
@@ -38,7 +40,7 @@ def all_jobs(cluster: Cluster, state: State, namespace: str | None) -> list[Ref]
     """Return the jobs of all Pods and groups, and the jobs that have none, sorted by key."""
     found: set[Ref] = set()
     for place in namespaces_in(state) if namespace is None else [namespace]:
-        ownership = ownership_in(state, Makers.of(cluster), place)
+        ownership = ownership_index_for(state, OwnerLookup.for_cluster(cluster), place)
         found.update(ref for ref, node in ownership.jobs.items() if node.parent is None)
         unowned = (each for each in pods_and_groups_in(state, place) if each.subject not in ownership.node_of)
         found.update(job_of(cluster, state, each) for each in unowned)

@@ -10,8 +10,8 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind, 
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import root_group_of
-from ganger.domain.workloads.jobs.makers import Makers
-from ganger.domain.workloads.jobs.owners import KIND_WORDS, Maker, normalize_kind
+from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
+from ganger.domain.workloads.jobs.owners import KIND_WORDS, OwnerMetadata, normalize_kind
 from ganger.history.lookup.deleted import DeletedObject, find_deleted_by_name
 from ganger.history.lookup.find import FoundObject, ambiguous_name_error, found_in_clause
 from ganger.worker.cluster import Cluster
@@ -58,14 +58,14 @@ def find_made_by_workload(
 def deleted_pods_of(cluster: Cluster, state: State, name: str, namespace: str) -> list[DeletedObject]:
     """The newest deleted Pods of the workloads with this name."""
     gone = islice(find_deleted_by_name(cluster, state, name, namespace, [POD]), _MAX_DELETED_PODS)
-    return [each for each in gone if Maker.of(each.metadata).has_job_named(name)]
+    return [each for each in gone if OwnerMetadata.from_metadata(each.metadata).has_job_named(name)]
 
 
 def find_by_owner_name(cluster: Cluster, state: State, part: str) -> list[FoundObject]:
     """The gangs and single Pods of the workloads with `part` in their name, which may follow `namespace/`."""
     records: list[Pod | Group] = [*state.composites.values(), *state.groups.values(), *state.pods.values()]
     found: dict[FoundObject, None] = {}
-    for record, maker in Makers.of(cluster).with_makers(records):
+    for record, maker in OwnerLookup.for_cluster(cluster).pair_with_owners(records):
         owner = maker.job_subject(record.namespace)
         if owner is not None and part in (owner if "/" in part else owner.rpartition("/")[2]):
             found[FoundObject(*_root_kind_and_key(state, record), owner)] = None
@@ -80,13 +80,19 @@ def is_workload_kind(word: str) -> bool:
 def _known_workload_kinds(cluster: Cluster, records: Sequence[Pod | Group]) -> set[str]:
     """The kinds of workloads that ganger knows, and those that have made something in this cluster."""
     owners = {
-        owner.kind.lower() for _, each in Makers.of(cluster).with_makers(records) for owner in each.owners
+        owner.kind.lower()
+        for _, each in OwnerLookup.for_cluster(cluster).pair_with_owners(records)
+        for owner in each.owners
     }
     return {*KIND_WORDS, *owners}
 
 
 def _similar_workloads_hint(cluster: Cluster, records: Sequence[Pod | Group], kind: str, name: str) -> str:
-    known = {maker for _, each in Makers.of(cluster).with_makers(records) for maker in each.job_names(kind)}
+    known = {
+        maker
+        for _, each in OwnerLookup.for_cluster(cluster).pair_with_owners(records)
+        for maker in each.candidate_job_names(kind)
+    }
     similar = get_close_matches(name, sorted(known))
     return f"similar: {', '.join(f'{kind}/{each}' for each in similar)}" if similar else ""
 
@@ -97,7 +103,12 @@ def _deleted_of_workload(
     """The deleted gangs and single Pods of a workload. Only those which are named after it are found."""
     gone = find_deleted_by_name(cluster, state, name, namespace)
     return deleted_gangs(
-        [each for each in gone if name in Maker.of(each.metadata).job_names(kind)], f"{kind}/{name}"
+        [
+            each
+            for each in gone
+            if name in OwnerMetadata.from_metadata(each.metadata).candidate_job_names(kind)
+        ],
+        f"{kind}/{name}",
     )
 
 
@@ -118,7 +129,9 @@ def _filter_by_workload(
 ) -> list[Pod | Group]:
     """Return those of `records` that the workload `kind/name` has made."""
     return [
-        record for record, each in Makers.of(cluster).with_makers(records) if name in each.job_names(kind)
+        record
+        for record, each in OwnerLookup.for_cluster(cluster).pair_with_owners(records)
+        if name in each.candidate_job_names(kind)
     ]
 
 

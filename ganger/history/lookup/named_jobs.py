@@ -15,12 +15,17 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.makers import Makers
+from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.domain.workloads.jobs.owners import normalize_kind
-from ganger.domain.workloads.jobs.ownership import JobNode, namespaces_in, ownership_in, pods_and_groups_in
+from ganger.domain.workloads.jobs.ownership import (
+    JobNode,
+    namespaces_in,
+    ownership_index_for,
+    pods_and_groups_in,
+)
 from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.other_kinds import job_kinds_in
 from ganger.domain.workloads.read_kinds.objects import is_kind_read
+from ganger.domain.workloads.undeclared_kinds import job_kinds_in
 from ganger.history.lookup.deleted import MAX_DELETED
 from ganger.history.lookup.find import MAX_CANDIDATES, FoundObject, format_job_list, found_in_clause
 from ganger.history.lookup.jobs import job_of
@@ -133,7 +138,7 @@ class JobFinder:
         return record if isinstance(record, Pod | Group) else None
 
     def _jobs_in_namespace(self, namespace: str) -> dict[Ref, JobNode]:
-        return ownership_in(self._state, Makers.of(self._cluster), namespace).jobs
+        return ownership_index_for(self._state, OwnerLookup.for_cluster(self._cluster), namespace).jobs
 
     def _jobs_named(self, word: str, name: str, namespace: str) -> list[Ref]:
         """The jobs with this name, the one of exactly this kind first."""

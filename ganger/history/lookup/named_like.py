@@ -12,9 +12,9 @@ from ganger.domain.kube.wording import count_noun
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import OWN_PLUGIN
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.makers import Makers
-from ganger.domain.workloads.jobs.owners import Maker
-from ganger.domain.workloads.jobs.ownership import namespaces_in, ownership_in
+from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
+from ganger.domain.workloads.jobs.owners import OwnerMetadata
+from ganger.domain.workloads.jobs.ownership import namespaces_in, ownership_index_for
 from ganger.history.lookup.deleted import DeletedObject, find_deleted_by_name
 from ganger.history.lookup.find import (
     MAX_CANDIDATES,
@@ -70,7 +70,9 @@ def find_by_partial_name(
 
 def _did_you_mean_hint(cluster: Cluster, state: State, text: str) -> str:
     """Suggest a name in another namespace, else a similar name. Jobs come before their Pods."""
-    ownerships = (ownership_in(state, Makers.of(cluster), each) for each in namespaces_in(state))
+    ownerships = (
+        ownership_index_for(state, OwnerLookup.for_cluster(cluster), each) for each in namespaces_in(state)
+    )
     tops = (node for each in ownerships for node in each.jobs.values() if node.parent is None)
     jobs, objects = [node.ref for node in tops if node.read is not None], list(_searchable_objects(state))
     for label, choose in (("elsewhere", _with_text_in_name), ("similar", _with_similar_name)):
@@ -138,14 +140,18 @@ def _has_exact_name(cluster: Cluster, state: State, found: Sequence[FoundObject]
         return True
     records = (record_of(state, each.kind.name, each.key) for each in found)
     owned = [each for each in records if isinstance(each, Pod | Group)]
-    return any(made.has_job_named(name) for _, made in Makers.of(cluster).with_makers(owned))
+    return any(
+        made.has_job_named(name) for _, made in OwnerLookup.for_cluster(cluster).pair_with_owners(owned)
+    )
 
 
 def _deleted_named(gone: Sequence[DeletedObject], text: str) -> list[FoundObject]:
     """The deleted objects that `text` names: exactly, else as their workload."""
     if exact := [each for each in gone if each.key.partition("/")[2] == text]:
         return _single_deleted_match(exact, text)
-    return deleted_gangs([each for each in gone if Maker.of(each.metadata).has_job_named(text)], text)
+    return deleted_gangs(
+        [each for each in gone if OwnerMetadata.from_metadata(each.metadata).has_job_named(text)], text
+    )
 
 
 def _single_deleted_match(meant: Sequence[DeletedObject], text: str) -> list[FoundObject]:
@@ -176,7 +182,7 @@ def _gangs_of_common_workload(
     """`found` if a workload called `name` has made all of it, else nothing."""
     if len({each.key.partition("/")[0] for each in found}) > 1 or any(each.kind is not POD for each in found):
         return []
-    made = list(Makers.of(cluster).with_makers([state.pods[each.key] for each in found]))
+    made = list(OwnerLookup.for_cluster(cluster).pair_with_owners([state.pods[each.key] for each in found]))
     if not all(each.has_job_named(name) for _, each in made):
         return []
     return [

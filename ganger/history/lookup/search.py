@@ -10,9 +10,9 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, KINDS, NODE, POD, POD_
 from ganger.domain.log.events import PodAdded
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.makers import Makers
+from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.domain.workloads.jobs.owners import normalize_kind
-from ganger.domain.workloads.jobs.ownership import namespaces_in, ownership_in
+from ganger.domain.workloads.jobs.ownership import namespaces_in, ownership_index_for
 from ganger.history.lookup.find import FoundObject, groups_above
 from ganger.history.lookup.made_by import find_by_owner_name, is_workload_kind
 from ganger.worker.cluster import Cluster
@@ -66,7 +66,9 @@ def _matching_jobs(cluster: Cluster, state: State, text: str, sees: Callable[[st
         ref
         for place in sorted(namespaces_in(state))
         if sees(f"Namespace/{place}")
-        for ref, node in sorted(ownership_in(state, Makers.of(cluster), place).jobs.items())
+        for ref, node in sorted(
+            ownership_index_for(state, OwnerLookup.for_cluster(cluster), place).jobs.items()
+        )
         if node.read is not None and node.parent is None
         if part in (ref.key if "/" in part else ref.name)
         if word in (None, normalize_kind(node.owner.qualified), ref.kind.lower())

@@ -12,8 +12,8 @@ from ganger.domain.kube.taints import parse_int64
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, ResourceFlavor
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
-from ganger.domain.workloads.jobs.manifests import Section
-from ganger.domain.workloads.queues.kueue.workloads import pod_set_of
+from ganger.domain.workloads.jobs.manifests import ManifestSection
+from ganger.domain.workloads.queues.kueue.workloads import build_pod_set
 from ganger.plan.load import Load, LoadJob, LoadPods
 from ganger.plan.queues.objects import NO_NAMESPACE, quota_objects_over_time
 
@@ -46,7 +46,7 @@ class QueuedJobs:
         flavors = (each for _, objects in self.versions for each in objects.flavors.values())
         self._flavor_labels = {label for each in flavors for label in each.node_labels}
         self._nodes = {node.name: node.manifest for node in load.nodes}
-        self._one_pod = cache(lambda spec: pod_set_of("", 1, Section(msgspec.json.decode(spec))))
+        self._one_pod = cache(lambda spec: build_pod_set("", 1, ManifestSection(msgspec.json.decode(spec))))
         self._patched: dict[bytes, int] = {}
 
     def workload_of(self, job: LoadJob, number: int) -> KueueWorkload:

@@ -19,7 +19,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from ganger.domain.quota.backlog import QueueBacklog
-from ganger.domain.quota.bids import QuotaBid, compute_bid
+from ganger.domain.quota.bids import QuotaBid, compute_flavors_and_victims
 from ganger.domain.quota.cycles import MOST_EVICTIONS, QuotaContest
 from ganger.domain.quota.draft import QuotaDraft
 from ganger.domain.quota.objects import (
@@ -30,7 +30,7 @@ from ganger.domain.quota.objects import (
     QuotaReservation,
     ResourceFlavor,
 )
-from ganger.domain.quota.stops import due_eviction_reason
+from ganger.domain.quota.stop_reasons import due_eviction_reason
 from ganger.domain.quota.tree import QuotaTree
 from ganger.plan.load import KueueDelays, Load, LoadJob
 from ganger.plan.queues.jobs import QueuedJobs
@@ -190,15 +190,15 @@ class SimulatedKueue:
                 self._finished.remove(head.key)
                 backlog.pop_admitted_head()  # this only takes it out of the queue
             if head:
-                bid = compute_bid(self._draft, head, backlog.queue)
+                bid = compute_flavors_and_victims(self._draft, head, backlog.queue)
                 if self._is_preemption_loop(bid):
                     moved |= backlog.set_head_aside()
                 else:
                     bids.append(bid)
-        for bid, granted, _ in self._contest.resolve_bids(bids) if bids else ():
+        for bid, granted, _ in self._contest.grant_quota_in_cycle_order(bids) if bids else ():
             key, backlog = bid.need.workload.key, self._backlogs[bid.need.queue.name]
             if granted and bid.victims:
-                backlog.pin_head()
+                backlog.pin_preemptor_as_head()
                 for victim in (holder.key for holder, _ in bid.victims if holder.staying):
                     self._preemptors.setdefault(victim, Counter())[key] += 1
                     self._evict_and_release_at(victim, self._now + self._delays.evict_us)

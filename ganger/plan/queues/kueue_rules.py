@@ -23,10 +23,10 @@ _FLAVOR: Final = {"name!": _NAME, "resources!": [_QUOTA]}
 _WEIGHT: Final = {"fairSharing": {"weight": object}}
 _QUOTAS: Final = {
     **_WEIGHT,
-    "resourceGroups": [{"coveredResources!": [names.qualified_errors], "flavors!": [_FLAVOR]}],
+    "resourceGroups": [{"coveredResources!": [names.qualified_name_errors], "flavors!": [_FLAVOR]}],
 }
 _MATCH: Final = {
-    "key!": names.qualified_errors,
+    "key!": names.qualified_name_errors,
     "operator!": ("In", "NotIn", "Exists", "DoesNotExist"),
     "values": [str],
 }
@@ -50,7 +50,7 @@ _SPEC_SCHEMAS: Final[Mapping[str, Mapping[str, Any]]] = {
     "ResourceFlavor": {
         "nodeLabels": dict,
         "nodeTaints": [
-            {"key!": names.qualified_errors, "value": str, "effect!": _TAINT_EFFECTS, "timeAdded": str}
+            {"key!": names.qualified_name_errors, "value": str, "effect!": _TAINT_EFFECTS, "timeAdded": str}
         ],
         "tolerations": [{**_TOLERATION, "tolerationSeconds": int}],
         "topologyName": _NAME,

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 import msgspec
 
 from ganger.domain.kube.readable_amounts import format_amount
-from ganger.domain.quota.bids import compute_bid
+from ganger.domain.quota.bids import compute_flavors_and_victims
 from ganger.domain.quota.draft import QuotaDraft
 from ganger.domain.quota.objects import KueueWorkload, QuotaObjects
-from ganger.domain.quota.stops import queue_stops, route_stops
+from ganger.domain.quota.stop_reasons import cluster_queue_stop_reasons, local_queue_stop_reasons
 from ganger.domain.quota.tree import QuotaTree
 from ganger.plan.load import Load
 from ganger.plan.queues.jobs import QueuedJobs
@@ -41,9 +41,13 @@ def unmodelled_queue_features(load: Load) -> list[str]:
 
 def _unmodelled_settings(objects: QuotaObjects) -> Iterator[str]:
     tree = QuotaTree(objects)
-    stops = [stop for queue in objects.cluster_queues.values() for stop in queue_stops(tree, queue)]
+    stops = [
+        stop for queue in objects.cluster_queues.values() for stop in cluster_queue_stop_reasons(tree, queue)
+    ]
     for local in objects.local_queues.values():
-        stops += route_stops(objects, KueueWorkload(namespace=local.namespace, name="", queue=local.name))
+        stops += local_queue_stop_reasons(
+            objects, KueueWorkload(namespace=local.namespace, name="", queue=local.name)
+        )
     for stop in stops:
         if stop.cause == "unknownPolicy":
             yield f"{stop.field}: {stop.value} of {stop.kind} {stop.name} (an unknown value)"
@@ -83,7 +87,7 @@ def _inadmissible_reason(draft: QuotaDraft, workload: KueueWorkload) -> str | No
     queue, stops = route_workload(draft.tree, workload)
     if queue is None or stops:
         return _STOP_MESSAGES[stops[0].cause].format(**msgspec.structs.asdict(stops[0]))
-    if (bid := compute_bid(draft, workload, queue)).succeeds:
+    if (bid := compute_flavors_and_victims(draft, workload, queue)).succeeds:
         return None
     if bid.choice.uncovered:
         return f"ClusterQueue {queue.name} has no quota for {', '.join(bid.choice.uncovered)}"

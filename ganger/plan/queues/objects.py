@@ -8,16 +8,20 @@ import msgspec
 
 from ganger.domain.quota.answers import QueueStop
 from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, QuotaObjects
-from ganger.domain.quota.stops import cluster_queue_of, queue_stops, route_stops
+from ganger.domain.quota.stop_reasons import (
+    cluster_queue_of,
+    cluster_queue_stop_reasons,
+    local_queue_stop_reasons,
+)
 from ganger.domain.quota.tree import QuotaTree
-from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.queues.kueue import queues
 from ganger.plan.load import CannotPlan, Load
 
 NO_NAMESPACE: Final = ""
 """The namespace of a Workload whose `queue` names a ClusterQueue, not a LocalQueue."""
 
-_READERS: Final[dict[str, tuple[str, Callable[[Section], Any]]]] = {
+_READERS: Final[dict[str, tuple[str, Callable[[ManifestSection], Any]]]] = {
     "ClusterQueue": ("cluster_queues", queues.read_cluster_queue),
     "Cohort": ("cohorts", queues.read_cohort),
     "LocalQueue": ("local_queues", queues.read_local_queue),
@@ -37,7 +41,7 @@ def quota_objects_over_time(load: Load) -> Iterator[tuple[int, QuotaObjects]]:
             current[field].pop(change.key, None)
             if change.manifest is not None:
                 try:
-                    current[field][change.key] = read(Section(msgspec.json.decode(change.manifest)))
+                    current[field][change.key] = read(ManifestSection(msgspec.json.decode(change.manifest)))
                 except ValueError as error:
                     raise CannotPlan(f"{change.kind} {change.key}: {error}") from error
         fields: dict[str, Any] = {field: dict(sorted(each.items())) for field, each in current.items()}
@@ -59,6 +63,6 @@ def route_workload(tree: QuotaTree, workload: KueueWorkload) -> tuple[ClusterQue
         if queue and queue.namespace_selector is None:  # it selects no namespace, whichever the job has
             stops.append(QueueStop("namespaceNotSelected", "ClusterQueue", queue.name))
     else:
-        queue, stops = cluster_queue_of(objects, workload), list(route_stops(objects, workload))
-    stops += queue_stops(tree, queue) if queue else ()
+        queue, stops = cluster_queue_of(objects, workload), list(local_queue_stop_reasons(objects, workload))
+    stops += cluster_queue_stop_reasons(tree, queue) if queue else ()
     return queue, [stop for stop in stops if not stop.cannot_tell or stop.cause == "cycle"]

@@ -20,7 +20,7 @@ from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.quota.objects import QuotaObjects
 from ganger.domain.quota.tree import QuotaTree
-from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.queues.kueue import queues
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_GROUP, KUEUE_VERSIONS
 from ganger.plan.load import CannotPlan, KueueChange, Load
@@ -113,7 +113,7 @@ class _QueueFile:
     def require_known_flavors(self, known: set[str]) -> None:
         """Reject a queue whose flavor does not exist. Kueue accepts it, but admits nothing to it."""
         for document in self.objects.values():
-            for group in Section(document.value).at("spec").items_of("resourceGroups"):
+            for group in ManifestSection(document.value).at("spec").items_of("resourceGroups"):
                 for index, flavor in enumerate(group.items_of("flavors")):
                     if (name := flavor.text("name")) not in known:
                         field = f"spec.resourceGroups[{group.path[-1]}].flavors[{index}].name"
@@ -172,9 +172,9 @@ class _QueueFile:
         metadata, key = manifest["metadata"], manifest["metadata"]["name"]
         if kind == "LocalQueue":
             key = f"{metadata.setdefault('namespace', 'default')}/{key}"
-        queues.labels_in(Section(manifest).at("metadata", "labels"))
+        queues.labels_in(ManifestSection(manifest).at("metadata", "labels"))
         if kind in _READERS:
-            _READERS[kind](Section(manifest))
+            _READERS[kind](ManifestSection(manifest))
         for fault in cross_field_faults(kind, manifest.get("spec", {})):
             raise ValueError(fault)
         first = self.objects.setdefault((kind, key), document)

@@ -19,11 +19,19 @@ from ganger.domain.log.envelope import SCHEDULER as SCHEDULER_ACTOR
 from ganger.domain.log.events import ALL_ADVICE, Advised, Event, GroupAttempted, Payload, SchedulerConfigured
 from ganger.domain.log.hash_chain import chained_hash
 from ganger.domain.log.scheduler_version import has_earlier_rules, is_replayed_by_default
-from ganger.domain.log.upcasters import EVENT_READER, draft_event
+from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
 from ganger.domain.observing.read_redactor import ReadRedactor
-from ganger.domain.redaction.claims import derived_names, gpu_classes, selector_words
+from ganger.domain.redaction.claims import (
+    gpu_device_class_names,
+    scheduler_generated_names,
+    words_in_device_selectors,
+)
 from ganger.domain.redaction.pseudonyms import PieceCollector, Pseudonyms, assign_pseudonyms
-from ganger.domain.redaction.rebuilt_state import can_be_rebuilt, rebuild_redacted_state, uncarried_payloads
+from ganger.domain.redaction.rebuilt_state import (
+    can_be_rebuilt,
+    payloads_missing_from_record,
+    rebuild_redacted_state,
+)
 from ganger.domain.redaction.redaction import Redactor, numerically_compared_keys, redact_messages
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
@@ -81,7 +89,7 @@ def redact_log(
     selected: set[str] = set()
     for_gpus: set[str] = set()
     collecting = ReadRedactor(collector, numeric)
-    for payload in uncarried_payloads(saved):
+    for payload in payloads_missing_from_record(saved):
         collecting.redact_payload(payload)
     for stored in itertools.chain(log.carried_events(), log.read(saved.position, last)):
         payload = EVENT_READER.decode_event(stored.type, stored.line).payload
@@ -90,8 +98,8 @@ def redact_log(
         collecting.redact_payload(payload)
         collector.pseudonymize(decode_line(stored.line).actor)
         numeric.update(numerically_compared_keys(payload))
-        selected.update(selector_words(payload))
-        for_gpus.update(gpu_classes(payload))
+        selected.update(words_in_device_selectors(payload))
+        for_gpus.update(gpu_device_class_names(payload))
     codes = assign_pseudonyms(codes, collector.pieces)
     redactor = ReadRedactor(Pseudonyms(codes), numeric, selected, for_gpus)
     writing = _RedactedLog(log, saved, redactor, after, frozenset(carried), last)
@@ -196,7 +204,9 @@ class _RedactedLog:
 
     def _append_to_chain(self, stored: StoredEvent, envelope: Envelope, payload: Payload) -> bytes:
         """The line of `stored` with another `payload`. It becomes the head."""
-        made = draft_event(payload, actor=self._redact_actor(envelope.actor), cause=envelope.cause)
+        made = encode_event_for_append(
+            payload, actor=self._redact_actor(envelope.actor), cause=envelope.cause
+        )
         line = encode_line(made, position=stored.position, batch=envelope.batch, at=stored.at)
         self.head = LogHead(stored.position, chained_hash(self.head.hash, line), stored.at)
         if stored.position in self._carried_at:
@@ -218,8 +228,8 @@ class _RedactedLog:
             self._end_batch(stored.position)
             return redacted
         decided = self._expected.popleft() if self._expected else None
-        if decided is not None and derived_names(decided):
-            self._redactor.adopt_derived_names(payload, decided)
+        if decided is not None and scheduler_generated_names(decided):
+            self._redactor.adopt_generated_pseudonyms(payload, decided)
             redacted = self._redactor.redact_payload(payload)
         if decided is not None and redact_messages(decided) == redacted:
             return decided

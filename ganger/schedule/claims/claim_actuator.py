@@ -15,12 +15,12 @@ from typing import Any, Final
 import msgspec
 
 from ganger.domain.devices.allocations import DeviceId
-from ganger.domain.devices.resource_claims import resource_claim_facts
+from ganger.domain.devices.resource_claims import parse_resource_claim
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, POD, RESOURCE_CLAIM
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Pod, PodStage, StoredObject
-from ganger.domain.state.pre_bind import BIND_TIMEOUT_US, assumed_pods, binding_blocker
+from ganger.domain.state.pre_bind import BIND_TIMEOUT_US, assumed_pods, find_binding_blocker
 from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import Json
 from ganger.schedule.actuator import TurnContext
@@ -98,7 +98,7 @@ class ClaimActuator:
             return ClaimsReady()
         if (reason := self._refusal_reason(state, pod)) is not None:
             return ClaimsFailed(reason)
-        unready = binding_blocker(state, pod)
+        unready = find_binding_blocker(state, pod)
         awaited = None if unready is None else unready.waits_for
         for kind, key in write_targets_of(state, pod):
             if not self._is_choice_written(state, (kind, key), pod):
@@ -124,7 +124,7 @@ class ClaimActuator:
         # 2. Find the assumed Pods that need each object, and the gangs that cannot be bound anyway.
         users: dict[Target, list[Pod]] = {}
         refused = set()
-        for pod in assumed_pods(state) if state.claims.any_in_use or state.devices.claims else ():
+        for pod in assumed_pods(state) if state.claims.any_pod_uses_claims or state.devices.claims else ():
             if targets := set(write_targets_of(state, pod)):
                 for target in targets:
                     users.setdefault(target, []).append(pod)
@@ -164,7 +164,7 @@ class ClaimActuator:
                 and not sequence.should_retry
             ):
                 return str(sequence.failure)
-        found = binding_blocker(state, pod)
+        found = find_binding_blocker(state, pod)
         return found.error if found is not None and found.waits_for is None else None
 
     def _finished_writes_for(self, target: Target, pod: Pod) -> _WriteSequence | None:
@@ -186,7 +186,7 @@ class ClaimActuator:
         if is_synthetic_claim(state.devices.claims[stored.key], stored.uid):
             return True
         sequence = self._finished_writes_for(target, pod)
-        seen = resource_claim_facts(stored.key, _observed_manifest(stored)).reserved_for
+        seen = parse_resource_claim(stored.key, _observed_manifest(stored)).reserved_for
         return sequence is not None and sequence.failure is None and any(each.uid == pod.uid for each in seen)
 
     def _is_writing_or_in_backoff(self, target: Target, now: int) -> bool:
@@ -282,7 +282,7 @@ def _write_steps_for(
         claim, uids = state.devices.claims[stored.key], {pod.uid for pod in pods}
         if not (users := [each for each in claim.reserved_for if each.uid in uids]):
             return None
-        is_new = resource_claim_facts(stored.key, _observed_manifest(stored)).allocation is None
+        is_new = parse_resource_claim(stored.key, _observed_manifest(stored)).allocation is None
         return claim_writes.reserve_claim(claim, stored.uid, users, is_new=is_new)
     if not stored.observed:
         return None
@@ -298,7 +298,7 @@ def _consumers_to_remove(state: State, stored: StoredObject) -> set[str]:
     """The uids of a claim's consumers that are ganger's pending Pods, or that were never observed."""
     consumers, namespace = state.devices.claims[stored.key].reserved_for, stored.key.partition("/")[0]
     seen = (
-        resource_claim_facts(stored.key, _observed_manifest(stored)).reserved_for
+        parse_resource_claim(stored.key, _observed_manifest(stored)).reserved_for
         if stored.observed
         else consumers
     )

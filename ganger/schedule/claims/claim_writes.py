@@ -26,7 +26,7 @@ from ganger.domain.volumes.facts import (
     SELECTED_NODE,
     Json,
     VolumeClaimFacts,
-    volume_facts,
+    parse_persistent_volume,
     with_claim_ref,
 )
 from ganger.schedule.api_requests import MERGE_PATCH, ServerAnswer, WriteRequest
@@ -45,7 +45,7 @@ class WriteFailed(GangerError):
 
 def prebind_volume(name: str, uid: str, claim: VolumeClaimFacts) -> WriteSteps:
     volume = yield from _get_object(PERSISTENT_VOLUME, name, uid)
-    facts = volume_facts(name, volume)
+    facts = parse_persistent_volume(name, volume)
     if facts.refers_to_claim(claim):
         return
     if facts.claim is not None:

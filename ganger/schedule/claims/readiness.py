@@ -9,7 +9,7 @@ from ganger.domain.devices.allocations import DeviceId
 from ganger.domain.devices.resource_claims import ResourceClaimFacts
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, RESOURCE_CLAIM
 from ganger.domain.nodes.plugins.claims.claim_cycle import Claimant
-from ganger.domain.nodes.plugins.claims.dynamic_resources import UsedClaim, used_claims
+from ganger.domain.nodes.plugins.claims.dynamic_resources import UsedClaim, resource_claims_of_pod
 from ganger.domain.nodes.plugins.claims.extended_resources import (
     existing_extended_claims,
     extended_claim_manifest,
@@ -50,11 +50,11 @@ Target: TypeAlias = tuple[str, str]
 
 def write_targets_of(state: State, pod: Pod) -> Iterator[Target]:
     """The objects that a decision for `pod` can have changed."""
-    claimant = state.claimant(pod)
+    claimant = state.claimant_of(pod)
     for key in () if claimant.volumes is None else claimant.volumes.claim_keys(pod.key):
         yield PERSISTENT_VOLUME_CLAIM.name, key
         yield from ((PERSISTENT_VOLUME.name, each.name) for each in state.volumes.volumes_with_claim_ref(key))
-    names = filter(None, claimant.claim_names().values())
+    names = filter(None, claimant.claim_names_by_entry().values())
     yield from ((RESOURCE_CLAIM.name, f"{pod.namespace}/{name}") for name in names)
     if claimant.extended:
         yield from (
@@ -76,7 +76,7 @@ def contested_devices(state: State) -> set[DeviceId]:
 
 def unwritable_claims_reason(state: State, pod: Pod, contested: set[DeviceId]) -> str | None:
     """Return why ganger cannot write the claims that were decided for `pod`; None if it can."""
-    claimant = state.claimant(pod)
+    claimant = state.claimant_of(pod)
     if claimant.extended and any(
         each.reserved_for for each in existing_extended_claims(claimant, state.devices.claims)
     ):
@@ -85,7 +85,11 @@ def unwritable_claims_reason(state: State, pod: Pod, contested: set[DeviceId]) -
         return reason
     return next(
         filter(
-            None, (_claim_problem(each, contested) for each in used_claims(claimant, state.devices.claims))
+            None,
+            (
+                _claim_problem(each, contested)
+                for each in resource_claims_of_pod(claimant, state.devices.claims)
+            ),
         ),
         None,
     )
@@ -93,7 +97,7 @@ def unwritable_claims_reason(state: State, pod: Pod, contested: set[DeviceId]) -
 
 def _claim_problem(used: UsedClaim, contested: set[DeviceId]) -> str | None:
     named = f"ResourceClaim {used.facts.key}"
-    if not used.is_reserved:
+    if not used.is_reserved_for_user:
         return f"{named} is not reserved for this Pod"
     for each in used.facts.devices:
         if each.device_id in contested and not each.admin_access:

@@ -23,7 +23,7 @@ from urllib.parse import urlencode
 import msgspec
 from urllib3 import BaseHTTPResponse
 
-from ganger.domain.kube.locations import mask_secrets
+from ganger.domain.kube.url_masking import mask_secrets
 from ganger.sources.api_server.credentials import Credentials
 from ganger.sources.api_server.errors import (
     BadKubeconfig,

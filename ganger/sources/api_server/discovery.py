@@ -11,7 +11,7 @@ import msgspec
 
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.workloads.jobs.job_kind import JobKind
-from ganger.domain.workloads.own_kinds import describe_kind_mismatch
+from ganger.domain.workloads.user_job_kinds import describe_kind_mismatch
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import RequestRefused
 
@@ -146,6 +146,6 @@ def unused_declaration_notes(
 ) -> list[str]:
     """Return a sentence for each declaration that is of no kind in `read`, but is like a served one."""
     known = {kind.qualified_name for kind in read}
-    unused = [each for each in declarations if each.job_kind.qualified_name not in known]
+    unused = [each for each in declarations if each.declared_kind.qualified_name not in known]
     served = served_kinds(client, None) if unused else ()
     return [text for each in unused for kind in served if (text := describe_kind_mismatch(each, kind))]

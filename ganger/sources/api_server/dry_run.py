@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.workloads import kubectl_apply
-from ganger.domain.workloads.other_kinds import matches_kind_word
+from ganger.domain.workloads.undeclared_kinds import matches_kind_word
 from ganger.sources.api_server.client import ApiClient, Reply
 from ganger.sources.api_server.discovery import served_kinds
 from ganger.sources.api_server.errors import RequestRefused
@@ -46,7 +46,7 @@ class DryRunSender:
 
     def send(self, written: Manifest) -> DryRunAnswer:
         """Raise BadRequest, in the words of the server, if it refuses `written`."""
-        ref = kubectl_apply.ref_of(written, self._namespace)
+        ref = kubectl_apply.validated_ref_of(written, self._namespace)
         earlier, self._earlier = self._earlier, [*self._earlier, written]
         if (kind := self._served.get((written["apiVersion"], ref.kind))) is None:
             return DryRunAnswer(ref, written, doubt=kubectl_apply.unserved_kind_clause(ref, written, earlier))
@@ -62,7 +62,7 @@ class DryRunSender:
         except RequestRefused as error:
             refusal = kubectl_apply.ServerRefusal(ref, error.code, error.words)
             return DryRunAnswer(
-                ref, written, doubt=refusal.doubt_clause(earlier, deletes=bool(self._deleted))
+                ref, written, doubt=refusal.why_apply_may_succeed(earlier, deletes=bool(self._deleted))
             )
         returned = self._client.decode_body(reply.body, dict[str, Any], path)
         judged, warnings = kubectl_apply.manifest_from_dry_run(manifest, returned, is_new=is_new)

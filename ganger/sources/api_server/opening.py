@@ -27,15 +27,15 @@ from ganger.domain.workloads.needed_kinds import (
     needed_kinds,
     optional_resources,
 )
-from ganger.domain.workloads.other_kinds import (
-    is_confidential,
+from ganger.domain.workloads.read_kinds.field_selection import as_json
+from ganger.domain.workloads.read_kinds.published_policy import LEASE, LEASES, POLICY
+from ganger.domain.workloads.read_scope import ASK_A_SERVER, describe_forbidden_kinds
+from ganger.domain.workloads.undeclared_kinds import (
+    is_secret_or_config_map,
     matches_kind_word,
     owners_of,
     undeclared_job_kind,
 )
-from ganger.domain.workloads.read_kinds.field_selection import as_json
-from ganger.domain.workloads.read_kinds.published_policy import LEASE, LEASES, POLICY
-from ganger.domain.workloads.read_scope import ASK_A_SERVER, describe_forbidden_kinds
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.discovery import served_kinds, unused_declaration_notes
 from ganger.sources.api_server.errors import ClusterError, RequestRefused
@@ -137,7 +137,9 @@ def open_cluster(
         needed = needed_kinds((kind for kind in served if kind.group in groups), tally.declarations)
         tally.notes += unused_declaration_notes(client, tally.declarations, needed)
         known = {kind.resource for kind in needed}
-        further = [kind for kind in served if not (kind.resource in known or is_confidential(kind.name))]
+        further = [
+            kind for kind in served if not (kind.resource in known or is_secret_or_config_map(kind.name))
+        ]
         others = [
             kind
             for kind in further
@@ -174,10 +176,12 @@ def _kinds_to_save(word: str, served: Sequence[Kind]) -> list[Kind]:
     found = [kind for kind in served if matches_kind_word(word, kind.group, kind.name)] or [
         kind for kind in served if group in ("", kind.group) and name in (kind.plural, *kind.short)
     ]
-    if any(is_confidential(kind.name) for kind in found):
+    if any(is_secret_or_config_map(kind.name) for kind in found):
         raise ClusterError(f'--also: Invalid value: "{word}": a dump never has Secrets or ConfigMaps')
     if not found:
-        names = {kind.name.lower(): kind.resource for kind in served if not is_confidential(kind.name)}
+        names = {
+            kind.name.lower(): kind.resource for kind in served if not is_secret_or_config_map(kind.name)
+        }
         hint = "".join(f"; did you mean {names[each]}?" for each in get_close_matches(name, names, 1))
         raise ClusterError(f'--also: Invalid value: "{word}": the server has no such resource type{hint}')
     return found

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from ipaddress import ip_address, ip_network
 from urllib.parse import SplitResult
 
-from ganger.domain.kube.locations import mask_secrets
+from ganger.domain.kube.url_masking import mask_secrets
 from ganger.sources.api_server.errors import BadKubeconfig
 from ganger.sources.http_client.socks import SOCKS_SCHEMES
 from ganger.sources.http_client.urls import is_loopback_host, parse_url

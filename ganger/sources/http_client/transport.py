@@ -31,7 +31,7 @@ from urllib3.connection import HTTPConnection, HTTPSConnection
 from urllib3.exceptions import HTTPError
 from urllib3.util.ssltransport import SSLTransport
 
-from ganger.domain.kube.locations import mask_secrets
+from ganger.domain.kube.url_masking import mask_secrets
 from ganger.sources.http_client.bursts import BurstReader
 from ganger.sources.http_client.socks import SOCKS_SCHEMES, connect_by_socks
 from ganger.sources.http_client.urls import basic_authorization, origin_of, parse_url, user_and_password

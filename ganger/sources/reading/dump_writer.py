@@ -18,21 +18,19 @@ from ganger.domain.state.stored_manifests import INFER_GANG
 from ganger.domain.workloads.gang_systems.registry import adapter_for_kind, verdict_from_event
 from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
-from ganger.domain.workloads.jobs.registry import READER_OF, Readers, readers_with
-from ganger.domain.workloads.needed_kinds import DECLARED, EVENTS, OWN
-from ganger.domain.workloads.other_kinds import undeclared_job_kind
-from ganger.domain.workloads.own_kinds import as_manifest
+from ganger.domain.workloads.jobs.registry import READER_OF, ReadersByKind, readers_with
+from ganger.domain.workloads.needed_kinds import DECLARED, EVENTS, SCHEDULING_KINDS_BY_NAME
 from ganger.domain.workloads.read_kinds.field_selection import as_json, decode_exactly, select_fields
 from ganger.domain.workloads.read_kinds.pod_status import TROUBLE_FIELDS, drop_termination_messages
 from ganger.domain.workloads.read_kinds.pod_templates import template_fields
 from ganger.domain.workloads.trimming.claim_fields import CLAIM_FIELDS
 from ganger.domain.workloads.trimming.declaration import (
     ADMISSION_GATES,
+    FieldContent,
     Fields,
     ReadKind,
-    Value,
     fields,
-    fields_of,
+    fields_of_struct,
 )
 from ganger.domain.workloads.trimming.observed_manifests import GROUP_KINDS, WHOLE_FIELDS, decode_as
 from ganger.domain.workloads.trimming.trimmed_objects import (
@@ -43,6 +41,8 @@ from ganger.domain.workloads.trimming.trimmed_objects import (
     TrimmedNode,
     TrimmedPod,
 )
+from ganger.domain.workloads.undeclared_kinds import undeclared_job_kind
+from ganger.domain.workloads.user_job_kinds import job_kind_to_manifest
 from ganger.sources.reading.files import ObservationSource
 from ganger.sources.saved.dumps import DUMP_FIELD, AskedKind, DumpFacts
 
@@ -56,7 +56,7 @@ def write_dump(
     """
     saved, lacks = Counter[str](), list(source.lacks)
     file.write(b'{"apiVersion":"v1","kind":"List","items":[')
-    file.write(b",".join(b"\n" + msgspec.json.encode(as_manifest(each)) for each in declarations))
+    file.write(b",".join(b"\n" + msgspec.json.encode(job_kind_to_manifest(each)) for each in declarations))
     at, separator, readers = 0, b",\n" if declarations else b"\n", readers_with(declarations)
     for (_, kind), moments in groupby(source.moments, key=lambda each: (each.seen.api_group, each.seen.kind)):
         texts: dict[str, bytes] = {}  # a list that was begun anew repeats objects, and takes some back
@@ -96,7 +96,7 @@ _EXTRA_JOB_FIELDS: Final = fields(status=fields("completionTime"))
 """Read of a Job, but not logged: `plan` needs to know when it ended."""
 
 
-def trim_for_dump(seen: Observation, readers: Readers = READER_OF) -> dict[str, Any] | None:
+def trim_for_dump(seen: Observation, readers: ReadersByKind = READER_OF) -> dict[str, Any] | None:
     """Return the manifest of `seen` with only the fields that are read; None for an Event that is not read.
 
     Raises one of UNREADABLE, as an observer of the same object does.
@@ -108,13 +108,13 @@ def trim_for_dump(seen: Observation, readers: Readers = READER_OF) -> dict[str, 
     if name in EVENTS and verdict_from_event(event := decode_as(text, TrimmedEvent)) is None:
         if not may_be_worth_storing(event):
             return None
-        read_fields = {**read_fields, "message": Value.TEXT, "note": Value.TEXT}
+        read_fields = {**read_fields, "message": FieldContent.TEXT, "note": FieldContent.TEXT}
     if declared is not None and declared.narrow_status is not None and isinstance(body.get("status"), dict):
         body["status"] = declared.narrow_status(body["status"])
     part = select_fields(body, read_fields, () if declared is None else declared.annotations)
     if declared is not None and declared.derive is not None:
         part = declared.derive(body["metadata"]["name"], text) | part
-    if OWN.get(name) is POD:
+    if SCHEDULING_KINDS_BY_NAME.get(name) is POD:
         drop_termination_messages(part.get("status"))
     return {"apiVersion": f"{seen.api_group}/{seen.version}".lstrip("/"), "kind": seen.kind, **part}
 
@@ -125,14 +125,14 @@ def _fields_to_dump(api_group: str, kind: str, declared: ReadKind | None) -> Fie
     name, adapter = (api_group, kind), adapter_for_kind(api_group, kind)
     own_annotations = () if declared is None else (*declared.annotations, ADMISSION_GATES, INFER_GANG)
     lists = [
-        *(_builtin_field_lists(OWN[name]) if name in OWN else ()),
-        fields_of(TrimmedEvent) if name in EVENTS else {},
+        *(_builtin_field_lists(SCHEDULING_KINDS_BY_NAME[name]) if name in SCHEDULING_KINDS_BY_NAME else ()),
+        fields_of_struct(TrimmedEvent) if name in EVENTS else {},
         {} if declared is None else declared.kept,
-        {} if adapter is None else fields_of(adapter.form),
+        {} if adapter is None else fields_of_struct(adapter.form),
         _EXTRA_JOB_FIELDS if declared is BatchJobReader.declared else {},
     ]
-    annotations = dict.fromkeys((*RETAINED_ANNOTATIONS, *own_annotations), Value.PLAIN)
-    metadata = {**fields_of(TrimmedMetadata), **fields("resourceVersion", annotations=annotations)}
+    annotations = dict.fromkeys((*RETAINED_ANNOTATIONS, *own_annotations), FieldContent.PLAIN)
+    metadata = {**fields_of_struct(TrimmedMetadata), **fields("resourceVersion", annotations=annotations)}
     in_templates = () if declared is None else declared.annotations
     body = reduce(lambda first, second: _union_of_fields(first, second, in_templates), lists)
     return {**body, **fields("apiVersion kind", metadata=metadata)}
@@ -140,28 +140,33 @@ def _fields_to_dump(api_group: str, kind: str, declared: ReadKind | None) -> Fie
 
 def _builtin_field_lists(kind: Kind) -> list[Fields]:
     if kind is POD:
-        return [fields_of(TrimmedPod), fields_of(SizedPod), TROUBLE_FIELDS]
+        return [fields_of_struct(TrimmedPod), fields_of_struct(SizedPod), TROUBLE_FIELDS]
     if kind is NODE:
-        return [fields_of(TrimmedNode), fields_of(VersionedObject)]
-    whole = dict.fromkeys(WHOLE_FIELDS, Value.PLAIN)
+        return [fields_of_struct(TrimmedNode), fields_of_struct(VersionedObject)]
+    whole = dict.fromkeys(WHOLE_FIELDS, FieldContent.PLAIN)
     if kind in GROUP_KINDS:
-        return [{**whole, "status": fields("resourceClaimStatuses", conditions=fields_of(TrimmedCondition))}]
+        return [
+            {
+                **whole,
+                "status": fields("resourceClaimStatuses", conditions=fields_of_struct(TrimmedCondition)),
+            }
+        ]
     return [CLAIM_FIELDS.get(kind, whole)]
 
 
 def _union_of_fields(first: Fields, second: Fields, annotations: tuple[str, ...]) -> Fields:
     """Return the fields that are in either list. Pod templates retain `annotations`."""
-    union: dict[str, Fields | Value] = {}
+    union: dict[str, Fields | FieldContent] = {}
     for name in {**first, **second}:
         found = (each.get(name, each.get("*")) for each in (first, second))
         both = [
-            template_fields(annotations) if each is Value.POD_TEMPLATE else each
+            template_fields(annotations) if each is FieldContent.POD_TEMPLATE else each
             for each in found
             if each is not None
         ]
         one, other = both[0], both[-1]
-        if isinstance(one, Value) or isinstance(other, Value):
-            union[name] = one if one is other else Value.PLAIN
+        if isinstance(one, FieldContent) or isinstance(other, FieldContent):
+            union[name] = one if one is other else FieldContent.PLAIN
         else:
             union[name] = _union_of_fields(one, other, annotations)
     return union

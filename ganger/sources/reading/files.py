@@ -30,10 +30,14 @@ from ganger.domain.log.events import KindListed
 from ganger.domain.observing.observer import Change, Observation
 from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.domain.workloads.needed_kinds import is_needed_kind, is_read_only_kind
-from ganger.domain.workloads.other_kinds import ObjectName, select_job_parts, undeclared_job_kind
-from ganger.domain.workloads.own_kinds import describe_kind_mismatch, is_job_kind_manifest, read_declarations
 from ganger.domain.workloads.registry import READ_KINDS
 from ganger.domain.workloads.trimming.trimmed_objects import to_plain_json
+from ganger.domain.workloads.undeclared_kinds import ObjectName, select_job_parts, undeclared_job_kind
+from ganger.domain.workloads.user_job_kinds import (
+    describe_kind_mismatch,
+    is_job_kind_manifest,
+    parse_job_kinds,
+)
 from ganger.sources.audit.entries import is_audit_log
 from ganger.sources.saved.dumps import infer_absent_device_classes, kinds_listed_as_empty, read_dump_facts
 from ganger.sources.saved.limits import MOST_OF_OBJECT
@@ -195,12 +199,14 @@ class ReadTally:
     def add_if_declaration(self, listed: ListedObject) -> bool:
         """Add `listed` to `declarations` if it is one; return whether it is. Raises BadRequest."""
         if found := is_job_kind_manifest(listed.heading):
-            in_file = read_declarations([(msgspec.json.decode(listed.text), listed.place)])
+            in_file = parse_job_kinds([(msgspec.json.decode(listed.text), listed.place)])
             self.declarations = (*in_file, *self.declarations)  # the later one counts, which is the user's
         return found
 
     def is_kind_declared(self, api_group: str, kind: str) -> bool:
-        return any(each.spec.kind == kind and each.job_kind.group == api_group for each in self.declarations)
+        return any(
+            each.spec.kind == kind and each.declared_kind.group == api_group for each in self.declarations
+        )
 
 
 class TimedObservation(msgspec.Struct, frozen=True, gc=False):
@@ -352,7 +358,9 @@ def _audit_log_source(
 ) -> ObservationSource:
     from ganger.sources.reading.audit_logs import open_audit_log
 
-    log = opened.enter_context(open_audit_log(entries, name, (each.job_kind for each in tally.declarations)))
+    log = opened.enter_context(
+        open_audit_log(entries, name, (each.declared_kind for each in tally.declarations))
+    )
     return ObservationSource("audit", _audit_observations(log, name, tally), log.lacks)
 
 
@@ -455,7 +463,7 @@ def _object_list_source(
         texts = {each: listed.text for each, listed in undeclared}
         jobs = {
             *(each.kind for each in asked_for),
-            *(each.job_kind.qualified_name for each in tally.declarations),
+            *(each.declared_kind.qualified_name for each in tally.declarations),
         }
         parts = select_job_parts(texts, read, asked, jobs)
         for each, listed in undeclared:

@@ -16,8 +16,8 @@ from ganger.domain.observing.version_inference import VersionInference
 from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.needed_kinds import kind_read_order
-from ganger.domain.workloads.own_kinds import declaration_events
-from ganger.domain.workloads.trimming.trimmed_objects import decode_whole
+from ganger.domain.workloads.trimming.trimmed_objects import decode_without_nulls
+from ganger.domain.workloads.user_job_kinds import job_kind_events
 from ganger.sources.reading.files import ObservationSource, TimedObservation
 from ganger.sources.reading.merge_lists import merge_object_lists
 from ganger.sources.reading.same_cluster import check_pods_have_nodes
@@ -56,7 +56,7 @@ def write_sources_to_log(
     inference = VersionInference(max((source.minor for source in sources), default=0))
     minor, evidence = inference.infer_version(moment.seen for moment in first)
     observed = ClusterObserved(cluster=uid, source=kinds, lacks=lacks, minor=minor, minor_from=evidence)
-    cluster.append_observed([observed, *declaration_events(cluster.state, declarations)])
+    cluster.append_observed([observed, *job_kind_events(cluster.state, declarations)])
     for at, together in groupby(chain(first, moments), key=lambda moment: moment.at):
         clock.advance_to(max(at, clock.now()))
         while part := list(islice(together, BATCH_SIZE)):
@@ -100,7 +100,7 @@ def _backdate_node(moment: TimedObservation, begin: int) -> TimedObservation:
     """
     if moment.seen.kind != NODE.name:
         return moment
-    created = decode_whole(moment.seen.object)["metadata"].get("creationTimestamp")
+    created = decode_without_nulls(moment.seen.object)["metadata"].get("creationTimestamp")
     with suppress(TypeError, ValueError):
         return replace(moment, at=max(begin, parse_rfc3339(created)))
     return moment

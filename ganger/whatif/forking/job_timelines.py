@@ -98,14 +98,14 @@ class TimelineRecorder:
         for event in events:
             if isinstance(event.payload, PodEvicted):
                 pod, group = event.payload.pod, event.payload.group
-                self._preempted[f"Pod/{pod}" if group is None else state.forest.entity_name(group)] += 1
+                self._preempted[f"Pod/{pod}" if group is None else state.forest.root_entity_name(group)] += 1
 
 
 def _activity_by_job(state: State) -> dict[str, Activity]:
     activities: dict[str, Activity] = dict.fromkeys(state.queue.entities, "waits")
     for group, members in state.members.items():
         if members.bound:
-            activities[state.forest.entity_name(group)] = "runs"
+            activities[state.forest.root_entity_name(group)] = "runs"
     for pod in state.pods.values():
         if pod.group is None and pod.bound_to is not None and not pod.terminal:
             activities[pod.subject] = "runs"
@@ -115,5 +115,5 @@ def _activity_by_job(state: State) -> dict[str, Activity]:
 def _bound_and_pending_counts(state: State, goal: StartGoal) -> tuple[int, int]:
     if goal.kind == "Pod":
         return 1, 0
-    members = [state.members_of(leaf) for leaf in state.leaves_of(goal.kind, goal.key)]
+    members = [state.members_of(leaf) for leaf in state.leaf_group_keys(goal.kind, goal.key)]
     return sum(len(each.bound) for each in members), sum(len(each.pending) for each in members)

@@ -224,7 +224,7 @@ def _unfinished_pods(state: State, kind: str, key: str) -> list[Pod]:
 def _unexplained_refusals(state: State) -> Iterator[tuple[str, tuple[str, ...]]]:
     """Yield entities with volumes and room that the real scheduler refuses, with its unmodelled reasons."""
     for entity in state.queue.entities.values() if state.observed is not None else ():
-        pods = [pod for pod in state.pending_of(entity) if pod.spec.volumes is not None]
+        pods = [pod for pod in state.pending_pods_of(entity) if pod.spec.volumes is not None]
         reasons = unjudged_reasons_for(state, pods, (pod.condition.message for pod in pods if pod.condition))
         advice = advice_on_entity(state, entity, state.at) if reasons and entity.gate is None else None
         if advice is not None and advice.agreement != AGREES:
@@ -233,4 +233,4 @@ def _unexplained_refusals(state: State) -> Iterator[tuple[str, tuple[str, ...]]]
 
 def _pending_pods(state: State) -> Iterator[Pod]:
     for entity in state.queue.entities.values():
-        yield from state.pending_of(entity)
+        yield from state.pending_pods_of(entity)

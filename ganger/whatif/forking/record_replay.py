@@ -353,7 +353,7 @@ class RecordReplayer(RequestReplayer):
 
     def _is_group_terminating(self, added: ev.Added) -> bool:
         """Whether the fork still has a deleted group with this name. Its Pods pass to the new one."""
-        old = self._fork.state.groups_of(ev.kind_of(added)).get(added.key)
+        old = self._fork.state.groups_of_kind(ev.kind_of(added)).get(added.key)
         return old is not None and old.deletion is not None
 
     def _pop_replaced_victim(self, added: ev.PodAdded) -> ReplayedPod | None:

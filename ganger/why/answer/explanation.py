@@ -109,7 +109,9 @@ class AppliedRules(ExplanationPart, frozen=True, kw_only=True):
     @classmethod
     def from_cluster_version(cls, version: ClusterVersion) -> "AppliedRules":
         cluster = f"1.{version.minor}" if version.minor else None
-        return cls(kubernetes=f"1.{version.rules_minor}", cluster=cluster, evidence=version.evidence)
+        return cls(
+            kubernetes=f"1.{version.minor_of_applied_rules}", cluster=cluster, evidence=version.evidence
+        )
 
 
 class Brief(ExplanationPart, frozen=True, kw_only=True):

@@ -10,7 +10,7 @@ from ganger.domain.findings.finding import Effect, Outlook, Stage, Topic
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.shown import ShownFinding, ShownQuote, ShownWarning
 from ganger.domain.kube.wording import LONGEST_TEXT, shorten_message
-from ganger.domain.workloads.read_kinds.events import is_eviction
+from ganger.domain.workloads.read_kinds.events import is_eviction_event
 from ganger.why.answer.explanation import Brief, Explanation, HelpfulChange
 
 _LABELS: Final = {
@@ -217,7 +217,7 @@ def unquoted_warnings(
     An eviction that a finding quotes is left out, too.
     """
     said = (each.said for each in findings_to_show(answer) if each.said)
-    quotes = (*quotes, *(each for each in said if is_eviction(each.reason, each.message)))
+    quotes = (*quotes, *(each for each in said if is_eviction_event(each.reason, each.message)))
     shown_texts = [
         text for each in (message, *(quote.message for quote in quotes)) if (text := _normalize_message(each))
     ]

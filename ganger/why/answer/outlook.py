@@ -16,13 +16,13 @@ from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import WAIT_FOR_JOBS, Effect, Finding, Remedy, Stage
 from ganger.domain.findings.harm import USE_GPU_POLICY
 from ganger.domain.findings.phrase import MAX_SHOWN, Phrase, Private, Ref, join_first_few
-from ganger.domain.kube.ages import duration_clause, format_duration, format_duration_ceil
+from ganger.domain.kube.ages import for_duration_suffix, format_duration, format_duration_ceil
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.readable_amounts import format_amount
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import by_count, count_noun, ordinal
-from ganger.domain.state.deadlines import latest_end
+from ganger.domain.state.deadlines import latest_deadline
 from ganger.domain.state.objects import Pod
 from ganger.history.wait import WaitSummary, summarize_wait
 from ganger.why.case.case import Case
@@ -85,7 +85,9 @@ def _with_wait_outlook(case: Case, findings: list[Finding], waiting: WaitOutcome
             all(map(_may_clear_by_waiting, findings)) and (can_wait or _has_wait_remedy(findings))
         ) or None
     if is_single:
-        main = main.with_early_clauses(_resource_users_clauses(case, main, only_lasting=can_wait is False))
+        main = main.with_clauses_after_first(
+            _resource_users_clauses(case, main, only_lasting=can_wait is False)
+        )
     if can_wait is False and not _may_have_more_capacity(case, main, findings):
         later = (each for each in findings if each.stage is Stage.SCHEDULING and each.needs_change)
         lasting = next(later, main) if waiting is WaitOutcome.IN_VAIN else main
@@ -127,7 +129,7 @@ def _may_have_more_capacity(case: Case, finding: Finding, findings: Sequence[Fin
 
 def _may_clear_by_waiting(finding: Finding) -> bool:
     if finding.needs_change:
-        return finding.is_shortage or bool(finding.results_from)
+        return finding.lacks_what_others_use or bool(finding.results_from)
     return finding.status is not Effect.UNKNOWN or finding.is_about_unread
 
 
@@ -152,7 +154,7 @@ def _with_queue_position(case: Case, main: Finding) -> Finding:
         main.code in (*BEHIND_CODES, Code.SCHEDULING_HELD_FOR_ANOTHER)
     ):  # these name one job already
         count = f"{count_noun(len(ahead), 'job')} {by_count(len(ahead), 'is', 'are')} ahead of it: "
-        main = main.with_early_clauses([(count, *join_first_few((job,) for job in ahead))])
+        main = main.with_clauses_after_first([(count, *join_first_few((job,) for job in ahead))])
     others = [each for each in main.remedies if each.kind != WAIT_FOR_JOBS]
     wait = next((each for each in main.remedies if each.kind == WAIT_FOR_JOBS), None)
     wait = _with_position_or_wait_time(case, wait or Remedy(kind=WAIT_FOR_JOBS, phrase=()), line)
@@ -185,7 +187,7 @@ def _with_position_or_wait_time(case: Case, wait: Remedy, line: CompetingJobs | 
     if (
         (line is None and wait.rivals)
         or not wait.proved
-        or (end := latest_end(case.state, pods, case.now)) is None
+        or (end := latest_deadline(case.state, pods, case.now)) is None
     ):
         return replace(wait, phrase=words)
     limit = (
@@ -281,7 +283,7 @@ def _resource_users_clauses(case: Case, main: Finding, *, only_lasting: bool) ->
     largest = sorted(amounts, key=lambda job: (-amounts[job], job))
 
     def describe_user(job: Ref) -> Phrase:
-        age = "" if only_lasting else duration_clause(min(map(pod_start_time, used[job])), case.now)
+        age = "" if only_lasting else for_duration_suffix(min(map(pod_start_time, used[job])), case.now)
         return job, Private(job, f" ({format_amount(resource, amounts[job])}{age})", "")
 
     if largest:

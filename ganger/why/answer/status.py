@@ -8,7 +8,7 @@ from msgspec import structs
 from ganger.advising.not_judged import describe_unjudged_factor
 from ganger.advising.unjudged_reasons import kind_of_reason
 from ganger.domain.describing.figures import CauseKind, Gate, LogMoment, VerdictKind
-from ganger.domain.describing.next_try import describe_shortfall
+from ganger.domain.describing.next_try import describe_min_count_shortfall
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.phrase import Phrase
@@ -115,7 +115,7 @@ def _not_admitted_status(
     if unit.reported.admitted:
         message = f"admitted, but {system.system} has not released its Pods yet"
     if unit.group is not None and quorum is not None and quorum.created:
-        quorum = structs.replace(quorum, missing=describe_shortfall(unit.state, unit.group))
+        quorum = structs.replace(quorum, missing=describe_min_count_shortfall(unit.state, unit.group))
     elif quorum is not None:
         quorum = structs.replace(quorum, missing=())
     running = sum(len(each.pods) for each in unit.analysis.bound)

@@ -27,7 +27,7 @@ def gang_shortfall(case: Case) -> Shortfall | None:
         return None
     if state.entity_of_group(group.kind, group.key) is not None:
         return None
-    bound = state.bound_below(group.kind, group.key)
+    bound = state.bound_pods_below(group.kind, group.key)
     if not bound or any(pod.assumed is not None for pod in bound):
         return None
     working = Counter(pod.group for pod in bound if not is_termination_overdue(state, pod, case.now))
@@ -35,7 +35,7 @@ def gang_shortfall(case: Case) -> Shortfall | None:
     if tree.has_minimum(working.__getitem__):
         return None
     succeeded = Counter(pod.group for pod in state.pods.values() if pod.phase == "Succeeded")
-    if (known := state.gpu.vacancies.get(state.forest.entity_name(group.key, group.kind))) is not None:
+    if (known := state.gpu.vacancies.get(state.forest.root_entity_name(group.key, group.kind))) is not None:
         for leaf, count in known.succeeded:  # the policy `gpu` also knows those that were deleted since
             succeeded[leaf] = max(succeeded[leaf], count)
     counted = tree.count_toward_minimum(lambda leaf: working[leaf] + succeeded[leaf])

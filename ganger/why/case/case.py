@@ -17,8 +17,8 @@ from ganger.domain.state.reducer import fork_as_observed_only
 from ganger.domain.state.state import State
 from ganger.domain.workloads.creation.missing_pods import events_of_job
 from ganger.domain.workloads.jobs.job_view import JobView, view_of
-from ganger.domain.workloads.jobs.makers import Makers
-from ganger.domain.workloads.read_kinds.objects import is_kind_read, object_of, objects_of_kind
+from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
+from ganger.domain.workloads.read_kinds.objects import find_manifest, is_kind_read, manifests_of_kind
 from ganger.domain.workloads.trimming.declaration import ReadKind
 from ganger.history.lookup.jobs import job_of
 from ganger.why.case.scheduling_unit import SchedulingUnit
@@ -57,8 +57,8 @@ class Case:
         return view_of(self.state, self.manifests_at, self.ref, self.makers)
 
     @property
-    def makers(self) -> Makers:
-        return Makers.of(self.cluster, self.manifests_at, self.forked_at)
+    def makers(self) -> OwnerLookup:
+        return OwnerLookup.for_cluster(self.cluster, self.manifests_at, self.forked_at)
 
     def job_of(self, record: Pod | Group) -> Ref:
         """Return the job of a Pod or a group of `state`."""
@@ -174,11 +174,11 @@ class Case:
 
     def get(self, kind: ReadKind, name: str) -> dict[str, Any] | None:
         """An object in the namespace of the job, or a cluster-wide one; None if the State lacks it."""
-        return object_of(self.state, kind, kind.kind.key_of(self.ref.namespace, name))
+        return find_manifest(self.state, kind, kind.kind.key_of(self.ref.namespace, name))
 
     def objects(self, kind: ReadKind) -> Iterator[dict[str, Any]]:
         """The objects in the namespace of the job, or the cluster-wide ones, by name."""
-        return objects_of_kind(self.state, kind, self.ref.namespace if kind.kind.namespaced else "")
+        return manifests_of_kind(self.state, kind, self.ref.namespace if kind.kind.namespaced else "")
 
     def has_read_kind(self, kind: ReadKind) -> bool:
         return is_kind_read(self.state, kind, self.ref.namespace)

@@ -11,7 +11,7 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 from cronsim import CronSim, CronSimError
 
 from ganger.domain.kube.times import SECOND
-from ganger.domain.workloads.jobs.manifests import Section, name_spec_and_status
+from ganger.domain.workloads.jobs.manifests import ManifestSection, name_spec_and_status
 from ganger.domain.workloads.validation.cron import ZONED_SCHEDULE, CronSchedule, parse_cron_schedule
 
 _OVERDUE_GRACE_US: Final = 60 * SECOND
@@ -43,7 +43,7 @@ def compute_cron_runs(cron_job: Mapping[str, Any], now: int) -> CronRuns:
     _, spec, status = name_spec_and_status(cron_job)
     last, created = (
         status.time("lastScheduleTime"),
-        Section(cron_job).at("metadata").time("creationTimestamp"),
+        ManifestSection(cron_job).at("metadata").time("creationTimestamp"),
     )
     slack = 0 if last is None else _clock_tolerance_us(spec, last)
     first = next_run_time(spec, (last or created or now) + slack)
@@ -58,7 +58,7 @@ def compute_cron_runs(cron_job: Mapping[str, Any], now: int) -> CronRuns:
     )
 
 
-def _clock_tolerance_us(spec: Section, last: int) -> int:
+def _clock_tolerance_us(spec: ManifestSection, last: int) -> int:
     """Return the possible error of the computed times, if the `last` run was not at such a time.
 
     Then the schedule was changed, or it has no time zone and the controller's clock is not in UTC.
@@ -69,7 +69,7 @@ def _clock_tolerance_us(spec: Section, last: int) -> int:
     return min((next_run_time(spec, first) or first) - last, _LARGEST_OFFSET_US)
 
 
-def next_run_time(spec: Section, after: int) -> int | None:
+def next_run_time(spec: ManifestSection, after: int) -> int | None:
     """The first time of the schedule after `after`; None if there is none. Raises as `compute_cron_runs`."""
     schedule, zone = _schedule_and_zone(spec)
     try:
@@ -82,7 +82,7 @@ def next_run_time(spec: Section, after: int) -> int | None:
     return None if found is None else int(found.timestamp()) * SECOND
 
 
-def _schedule_and_zone(spec: Section) -> tuple[str, tzinfo]:
+def _schedule_and_zone(spec: ManifestSection) -> tuple[str, tzinfo]:
     schedule, name, field = spec.text("schedule"), spec.text("timeZone"), "timeZone"
     if not schedule:
         raise ValueError("spec.schedule: Required value")

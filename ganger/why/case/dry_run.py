@@ -46,7 +46,7 @@ class DryRunCycle:
                 self.cluster, self.group.subject, self.unit.now, admitted=True, made=self.unit.trial.made
             )
         single = (
-            self.state.others_decide
+            self.state.is_observe_only
             and self.reported.system is not None
             and not self.reported.system.schedules
         )
@@ -125,7 +125,7 @@ class DryRunCycle:
     @property
     def has_unmodelled_fields(self) -> bool:
         """Return True if the unit's scheduler follows fields that the search for remedies ignores."""
-        if not self.state.others_decide:
+        if not self.state.is_observe_only:
             return False
         return bool(
             unjudged_gang_fields(self.state, self.unit.manifest_of, self.group, self.unit.pods, all_fit=False)
@@ -134,9 +134,9 @@ class DryRunCycle:
     @property
     def unread_fields(self) -> UnknownReason | None:
         """Return the unmodelled fields that may refuse the unit although `opinion` has found room."""
-        if not self.state.others_decide:
+        if not self.state.is_observe_only:
             return None
-        all_fit = self.opinion is not None and self.opinion.decision.binds_all
+        all_fit = self.opinion is not None and self.opinion.decision.binds_all_tried_pods
         names = unjudged_gang_fields(
             self.state, self.unit.manifest_of, self.group, self.unit.pods, all_fit=all_fit
         )

@@ -13,7 +13,7 @@ from msgspec.structs import astuple, replace
 from ganger.advising.scheduler_verdicts import HasManifests, is_declared_by_labels
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.log.events import GroupAttempted
-from ganger.domain.scheduling.gpu.avoided_nodes import refusals_of
+from ganger.domain.scheduling.gpu.avoided_nodes import node_refusals_of_job
 from ganger.domain.scheduling.gpu.reservations import active_reservations, reservations_for_others
 from ganger.domain.scheduling.group_to_try import pods_to_try
 from ganger.domain.state.conditions import was_binding_refused
@@ -22,7 +22,7 @@ from ganger.domain.state.objects import Group, Pod, StatusCondition
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.workloads.creation.refusals import parse_creation_refusal
 from ganger.domain.workloads.jobs.reader import PodRole
-from ganger.domain.workloads.read_scope import is_single_moment
+from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.history import attempt_in
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
@@ -106,7 +106,7 @@ def _first_equal_refused_case(case: Case, unit: SchedulingUnit) -> Case:
         _pod_equality_key(pod, has_terms=state.has_affinity_terms)
         for pod in case.cached(pods_in_attempt_order)
     )
-    is_awake = not is_single_moment(state) and state.queue.is_woken(entity)
+    is_awake = not is_snapshot_without_history(state) and state.queue.is_woken(entity)
     likeness = _job_equality_key(case), pods, unit.group and _group_equality_key(unit.group), is_awake
     if not unit.is_scheduled_by_ganger:
         first = _first_case_with_key(case, (likeness, _reported_refusal_key(case, unit)))
@@ -179,7 +179,7 @@ def _reported_refusal_key(case: Case, unit: SchedulingUnit) -> Hashable:
 def _queue_treatment_key(case: Case, entity: Entity) -> Hashable:
     """Return a key of how ganger's scheduler treats `entity`; None without a refusal, or with a history."""
     state, name = case.state, entity.name
-    if entity.verdict is not LastOutcome.REJECTED or entity.is_short or refusals_of(state, entity):
+    if entity.verdict is not LastOutcome.REJECTED or entity.is_short or node_refusals_of_job(state, entity):
         return None
     if any(name in each for each in (state.gpu.setbacks.preemptions, state.gpu.holds, state.gpu.vacancies)):
         return None

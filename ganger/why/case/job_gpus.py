@@ -9,7 +9,7 @@ from ganger.domain.errors import GangerError
 from ganger.domain.findings.finding import Loss
 from ganger.domain.gpus.cards import Gpus, ceil_to_cards, to_card_count
 from ganger.domain.gpus.counts import NO_GPUS, GpuCounts, PodGpus, total_gpus
-from ganger.domain.gpus.fractions import may_have_fraction, parse_gpu_fraction
+from ganger.domain.gpus.fractions import parse_gpu_fraction, scheduler_allows_fractions
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
@@ -31,7 +31,7 @@ def gpus_per_pod(case: Case, pods: Sequence[Pod]) -> Iterator[PodCountAndGpus]:
     counts, unsure = gpu_counts_for(case.state), []
     for pod in pods:
         found = counts.of_pod(pod)
-        if may_have_fraction(pod.spec) and (found is NO_GPUS or pod.spec.entries):
+        if scheduler_allows_fractions(pod.spec) and (found is NO_GPUS or pod.spec.entries):
             unsure.append(pod)
         else:
             yield 1, found

@@ -17,7 +17,11 @@ from ganger.domain.log.events import GroupAttempted, PodEvicted
 from ganger.domain.log.scheduler_version import RULES, parse_rules_revision
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.read_scope import is_forbidden, lacks_other_namespaces, readable_namespaces
+from ganger.domain.workloads.read_scope import (
+    is_listing_forbidden,
+    lacks_other_namespaces,
+    readable_namespaces,
+)
 from ganger.history.history import BOUND_EVENT_TYPES, NODE_ASSIGNMENT_TYPES, attempt_in, newest_event_of
 from ganger.history.lookup.find import found_in_clause, namespaces_with_name
 from ganger.store.chain import StoredEvent
@@ -126,7 +130,7 @@ class PastCluster:
         state = self.state
         if state.observed is None or not isinstance(record, Pod | Group):
             return frozenset()
-        pods = [record] if isinstance(record, Pod) else state.bound_below(record.kind, record.key)
+        pods = [record] if isinstance(record, Pod) else state.bound_pods_below(record.kind, record.key)
         missing = {pod.node for pod in pods if pod.node is not None} - state.node_records.keys()
         return frozenset(node for node in missing if not was_ever_in_log(self.cluster, state, f"Node/{node}"))
 
@@ -170,7 +174,7 @@ class PastCluster:
 
     def _first_leaf_subject(self, group: Group) -> str:
         """A subject of the events for an eviction of all Pods of a group."""
-        leaves = self.state.leaves_of(group.kind, group.key)
+        leaves = self.state.leaf_group_keys(group.kind, group.key)
         evicted = [leaf for leaf in leaves if self.state.members_of(leaf).bound]
         return f"PodGroup/{(evicted or leaves or [group.key])[0]}"
 
@@ -189,7 +193,7 @@ class PastCluster:
 
     def _binding_attempt_position(self, pod: Pod) -> int | None:
         """The attempt that bound `pod`: the first event of the batch."""
-        if pod.node is None or self.state.others_decide:
+        if pod.node is None or self.state.is_observe_only:
             return None
         bound = self._newest_event(NODE_ASSIGNMENT_TYPES, pod.subject, after=pod.arrival)
         return None if bound is None else decode_line(bound.line).batch
@@ -204,7 +208,7 @@ class PastCluster:
         """The last attempt of a group without waiting members: the one that bound its newest Pod."""
         if self.state.entity_of_group(group.kind, group.key) is not None:
             return None
-        leaves = set(self.state.leaves_of(group.kind, group.key))
+        leaves = set(self.state.leaf_group_keys(group.kind, group.key))
         placed = [pod for pod in self.state.pods.values() if pod.group in leaves and pod.node is not None]
         if placed:
             position = self._binding_attempt_position(max(placed, key=_placement_time_key))
@@ -242,7 +246,9 @@ class PastCluster:
     def _not_found_error(self, kind: Kind, key: str) -> NotFound:
         name = key.rpartition("/")[2]
         text = str(not_found_error(kind, name))
-        if is_forbidden(self.state, kind) and key.rpartition("/")[0] not in readable_namespaces(self.state):
+        if is_listing_forbidden(self.state, kind) and key.rpartition("/")[0] not in readable_namespaces(
+            self.state
+        ):
             text = f'cannot tell whether {kind.name} "{name}" exists: {kind.plural} could not be read'
         if self.state.observed is None:
             begins, ends = self.cluster.log.begins_after(), self.state.position

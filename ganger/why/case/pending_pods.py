@@ -37,7 +37,7 @@ class PendingPods:
     @cached_property
     def pods(self) -> tuple[Pod, ...]:
         """The Pods that wait with it."""
-        return () if self.entity is None else tuple(self.state.pending_of(self.entity))
+        return () if self.entity is None else tuple(self.state.pending_pods_of(self.entity))
 
     @cached_property
     def group(self) -> Group | None:

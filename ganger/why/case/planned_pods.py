@@ -18,14 +18,14 @@ from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import Payload, PodAdded, PodDeleted, PodGroupAdded, PodGroupUpdated, PodUpdated
-from ganger.domain.state.gpu.minimum import followers_complete_minimum
+from ganger.domain.state.gpu.minimum import has_minimum_with_followers
 from ganger.domain.state.objects import PREEMPT_LOWER, Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
 from ganger.domain.workloads.creation.template_defaults import template_as_created
-from ganger.domain.workloads.jobs.job_pod_group import OwnGang, build_job_gang
-from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.job_pod_group import JobGangObjects, build_job_gang
+from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.pods_of_jobs import (
     MADE_FOR_ROLE,
     PodMaker,
@@ -77,7 +77,7 @@ class PlannedJob(NamedTuple):
     @property
     def pods(self) -> list[Pod]:
         """The Pods of `entity`."""
-        return [] if self.entity is None else list(self.trial.state.pending_of(self.entity))
+        return [] if self.entity is None else list(self.trial.state.pending_pods_of(self.entity))
 
 
 def planned_job(case: Case, placings: Mapping[str, QueueAdditions] | None = None) -> PlannedJob:
@@ -144,7 +144,7 @@ class _JobPlanner:
         self._state, self._namespace = case.state, case.ref.namespace
         self._waiting = [pod for pod in case.job.pending if pod.deletion is None]
         self._is_job, self._top = is_about_job(case), case.job.parts[0] if case.job.parts else None
-        keys = (key for root in case.job.groups for key in case.state.leaves_of(root.kind, root.key))
+        keys = (key for root in case.job.groups for key in case.state.leaf_group_keys(root.kind, root.key))
         self._leaves = [case.state.groups[key] for key in keys if key in case.state.groups]
         if len(self._leaves) > 1 and any(is_declared_by_labels(self._trial, leaf) for leaf in self._leaves):
             # The labels go before the Workload that Kueue has for the same Pods, which leaves that one empty.
@@ -159,7 +159,7 @@ class _JobPlanner:
         if len(self._leaves) != 1 or not self._leaves[0].followers or self._placings:
             return None
         trial = self._trial.fork()
-        if trial.state.observed is not None and trial.state.others_decide:
+        if trial.state.observed is not None and trial.state.is_observe_only:
             trial.assume(
                 trial.state.observed.scheduler_change_events(
                     tuple(pod.spec.scheduler for pod in self._waiting[:1])
@@ -171,7 +171,7 @@ class _JobPlanner:
         if (
             entity is None
             or entity.gate is not None
-            or not followers_complete_minimum(trial.state, self._leaves[0])
+            or not has_minimum_with_followers(trial.state, self._leaves[0])
         ):
             return None
         return PlannedJob(trial, entity, is_led=True)
@@ -245,14 +245,14 @@ class _JobPlanner:
 
     def _declared_topology(self, roles: Sequence[PodRole]) -> str | None:
         """Return the topology key of the PodGroup that the Pods will join, by template or Job spec."""
-        specs = (Section(role.template or {}).at("spec", "schedulingGroup") for role in roles)
+        specs = (ManifestSection(role.template or {}).at("spec", "schedulingGroup") for role in roles)
         names = {each.text("podGroupName") for each in specs}
         if len(names) == 1 and (group := self._state.groups.get(f"{self._namespace}/{min(names)}")):
             return group.topology_key
         top = self._top
         if self._leaves or top is None or top.facts is None or (own := own_gang_of(top)) is None:
             return None
-        terms = Section(own.objects[-1]).at("spec", "schedulingConstraints").items_of("topology")
+        terms = ManifestSection(own.objects[-1]).at("spec", "schedulingConstraints").items_of("topology")
         return next((each.text("key") for each in terms), None)
 
     def _set_topology_event(self, group: Group, label: str) -> Payload:
@@ -407,14 +407,14 @@ class _JobPlanner:
             metadata = {"labels": labels} | (
                 {"annotations": pods["annotations"]} if pods["annotations"] else {}
             )
-            for pod in maker.pods_of(role, {"metadata": metadata, "spec": spec}):
+            for pod in maker.make_pods_for_role(role, {"metadata": metadata, "spec": spec}):
                 self._roles[f"{self._namespace}/{pod['metadata']['name']}"] = role
                 yield from claims.events_for_pod(
                     pod["metadata"] | {"uid": self._trial.new_uid()}, pod["spec"], group
                 )
 
 
-def own_gang_of(top: JobPart) -> OwnGang | None:
+def own_gang_of(top: JobPart) -> JobGangObjects | None:
     """Return the gang that a Job declares in `spec.scheduling`; None for any other job."""
     is_job = top.declared is BatchJobReader.declared
     return build_job_gang(top.manifest) if is_job and top.manifest is not None else None

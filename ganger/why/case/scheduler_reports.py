@@ -14,7 +14,11 @@ from ganger.advising.scheduler_verdicts import (
 )
 from ganger.advising.unjudged_reasons import extender_managed_resources, unjudged_reasons_for
 from ganger.domain.describing.figures import CauseKind, Gate
-from ganger.domain.describing.setbacks import parse_binding_refusal, parse_event_pause_end, parse_pause_end
+from ganger.domain.describing.setbacks import (
+    parse_binding_refusal,
+    parse_event_pause_end,
+    parse_preemption_pause_end,
+)
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.messages import AVOIDED_NODES_MESSAGE, HELD_ROOM_MESSAGE, NEEDED_MEMBER
 from ganger.domain.kube.times import parse_rfc3339
@@ -29,7 +33,7 @@ from ganger.why.case.pending_pods import PendingPods
 from ganger.why.case.same_cause import causes_in_messages
 
 if TYPE_CHECKING:
-    from ganger.domain.workloads.gang_systems.adapter import Adapter
+    from ganger.domain.workloads.gang_systems.adapter import GangSystemAdapter
 
 
 class SchedulerReports:
@@ -44,7 +48,7 @@ class SchedulerReports:
         """Return the last refusal in the log. On a copy, it is about the cluster without the change."""
         return (
             find_scheduler_refusal(self.cluster, self.state, self.unit.record)
-            if self.state.others_decide
+            if self.state.is_observe_only
             else None
         )
 
@@ -82,7 +86,7 @@ class SchedulerReports:
         """The end of the pause of its preemption, from a condition or else from an Event."""
         if not self.messages:
             return None
-        if until := parse_pause_end("\n".join(self.messages)):
+        if until := parse_preemption_pause_end("\n".join(self.messages)):
             return until
         events = (each for pod in self.unit.pods for each in events_about(self.state, pod.namespace, pod.uid))
         until = max((parse_event_pause_end(each.message) or "" for each in events), default="")
@@ -131,7 +135,7 @@ class SchedulerReports:
         )
 
     @cached_property
-    def system(self) -> "Adapter | None":
+    def system(self) -> "GangSystemAdapter | None":
         """The adapter for the system of the group; None if that is Kubernetes, or there is no group."""
         return gang_system_adapter(self._manifests, self.group)
 
@@ -141,7 +145,7 @@ class SchedulerReports:
         return is_admitted(self.cluster, self.state, self.group)
 
     @cached_property
-    def gating_system(self) -> "Adapter | None":
+    def gating_system(self) -> "GangSystemAdapter | None":
         """Return the queueing system that blocks the creation or the scheduling of the Pods, if any."""
         if self.state.observed is None:
             return None
@@ -155,7 +159,7 @@ class SchedulerReports:
         if self.unit.entity is not None:
             is_past_it = self.system.schedules or bool(self.state.schedules)
         else:
-            leaves = self.state.leaves_of(self.group.kind, self.group.key)
+            leaves = self.state.leaf_group_keys(self.group.kind, self.group.key)
             is_past_it = not _groups_with_pods(self.state).isdisjoint(leaves)
         return None if is_past_it or self.admitted is not False else self.system
 
@@ -190,7 +194,7 @@ class SchedulerReports:
         """Its resources that no node lists, and that an extender of its scheduler seems to hand out."""
         return (
             extender_managed_resources(self.state, self.unit.pods, self.messages)
-            if self.state.others_decide
+            if self.state.is_observe_only
             else ()
         )
 

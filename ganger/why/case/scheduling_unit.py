@@ -64,7 +64,7 @@ class SchedulingUnit(PendingPods):
         """Return True if ganger decides about the unit itself, so that the log has the attempt."""
         if self.state.schedules and self.reported.gating_system is not None:
             return False
-        return not (self.state.others_decide or self.is_fork)
+        return not (self.state.is_observe_only or self.is_fork)
 
     @cached_property
     def standing(self) -> SchedulingState:

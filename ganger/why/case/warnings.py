@@ -15,9 +15,9 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.workloads.jobs.manifests import name_spec_and_status
-from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, PROGRESS, ROUTINE, is_eviction
+from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, PROGRESS, ROUTINE, is_eviction_event
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.domain.workloads.read_kinds.objects import object_of
+from ganger.domain.workloads.read_kinds.objects import find_manifest
 from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
 from ganger.domain.workloads.trimming.verdicts import GATED
 from ganger.why.case.case import Case
@@ -78,7 +78,7 @@ def _controller_warnings(case: Case) -> Iterator[ObjectWarning]:
     of_pods = {pod.uid for pod in job.pods}  # a gang without an object has the uid of one of its Pods
     for group in (each for each in _all_groups_of_job(case) if each.uid not in of_pods):
         key = group.key.removesuffix(suffixed_gang_key("", "Kueue"))
-        workload = object_of(case.state, KUEUE_WORKLOAD, key) if group.foreign else None
+        workload = find_manifest(case.state, KUEUE_WORKLOAD, key) if group.foreign else None
         if workload is None or workload["metadata"]["uid"] != group.uid:
             kind = "PodGroup" if group.foreign else group.kind
             yield from _event_warnings(
@@ -131,7 +131,10 @@ def _claim_warnings(case: Case) -> Iterator[ObjectWarning]:
         )
     # The State has no uid of a ResourceClaim, so its Events are found by its name.
     if names := {
-        name for pod in pods if pod.spec.entries for name in state.claimant(pod).claim_names().values()
+        name
+        for pod in pods
+        if pod.spec.entries
+        for name in state.claimant_of(pod).claim_names_by_entry().values()
     }:
         every = (each["about"] for each in case.objects(KUBE_EVENT))
         claims = {each["uid"]: each["name"] for each in every if each["kind"] == "ResourceClaim"}
@@ -147,7 +150,7 @@ def _event_warnings(
     events = list(said)
     since = max(since, (now or 0) - _RECENT_US, *(each.last for each in events if each.reason in PROGRESS))
     for each in events:
-        if is_eviction(each.reason, each.message):
+        if is_eviction_event(each.reason, each.message):
             yield ObjectWarning(about, each)
         elif each.last >= since and each.reason not in ROUTINE:
             yield ObjectWarning(

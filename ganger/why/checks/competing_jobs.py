@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 from itertools import compress
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ganger.domain.describing.contention import entity_waits_since
+from ganger.domain.describing.contention import entity_wait_start_time
 from ganger.domain.describing.queue_listing import queue_sort_key
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding, Stage
@@ -13,7 +13,7 @@ from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
-from ganger.domain.state.refused import Demand
+from ganger.domain.state.refused_entities import Demand
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.ending_jobs import may_get_nodes
@@ -62,7 +62,7 @@ def job_in_question(case: Case) -> Ref:
 
 def job_of_waiting(case: Case, waiting: Entity | Pod) -> Ref:
     """Return the job of a Pod, or of an entity of the State of `case`."""
-    pod = waiting if isinstance(waiting, Pod) else next(case.state.pending_of(waiting))
+    pod = waiting if isinstance(waiting, Pod) else next(case.state.pending_pods_of(waiting))
     return case.job_of(pod)
 
 
@@ -77,7 +77,7 @@ def scheduling_order_key(case: Case, waiting: Entity | Pod) -> tuple[Any, ...]:
         )
     if state.policy is not None:
         return case.cached_for_all_jobs(lambda _: queue_sort_key(state, case.now), queue_sort_key)(waiting)
-    return -waiting.priority, entity_waits_since(state, waiting), waiting.arrival
+    return -waiting.priority, entity_wait_start_time(state, waiting), waiting.arrival
 
 
 def _competitors_for_nodes(case: Case, resource: str | None) -> CompetingJobs | None:
@@ -88,7 +88,7 @@ def _competitors_for_nodes(case: Case, resource: str | None) -> CompetingJobs | 
     usage, empty, pods = (
         state.nodes.usage_for_cycle(),
         FreeRoom(state, is_empty=True),
-        list(state.pending_of(entity)),
+        list(state.pending_pods_of(entity)),
     )
     asking = next((pod for pod in pods if resource and pod.spec.shape.requested(resource)), pods[0])
     allowed, competes_cache = node_eligibility(usage, asking.spec.shape).allowed, dict[Demand, bool]()
@@ -107,7 +107,7 @@ def _competitors_for_nodes(case: Case, resource: str | None) -> CompetingJobs | 
                     own_nodes.may_fit_demand(single_pods_demand(shape, 1, 0, "")) for shape in shapes
                 )
                 competes_cache[demand] = shares_nodes and empty.may_fit_demand(demand)
-        pod = waiting if isinstance(waiting, Pod) else next(state.pending_of(waiting))
+        pod = waiting if isinstance(waiting, Pod) else next(state.pending_pods_of(waiting))
         return competes_cache[demand] and (bool(state.devices.classes) or may_get_nodes(case, demand, pod))
 
     others = [
@@ -136,7 +136,7 @@ def _competitors_in_kueue(queued: "QueuedWorkload") -> CompetingJobs | None:
     """Return the competitors in the ClusterQueue; None with fair sharing, whose order needs past usage."""
     from ganger.domain.quota.objects import KueueWorkload, total_request
     from ganger.domain.quota.order import queue_sort_key
-    from ganger.domain.quota.stops import cluster_queue_of, workload_stops
+    from ganger.domain.quota.stop_reasons import cluster_queue_of, workload_stop_reasons
 
     objects, queue, resource = queued.objects, queued.queue, scarcest_resource(queued)
     if queue is None or resource is None or queue.admission_mode != "NoAdmissionFairSharing":
@@ -161,7 +161,7 @@ def _competitors_in_kueue(queued: "QueuedWorkload") -> CompetingJobs | None:
                 or cluster_queue_of(objects, each) is not queue
             ):
                 continue
-            if not any(workload_stops(objects, each)) and competes_for_quota(each):
+            if not any(workload_stop_reasons(objects, each)) and competes_for_quota(each):
                 yield each
 
     place, others = queue_sort_key(queued.workload), sorted(waiting_competitors(), key=queue_sort_key)

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.state.state import State
-from ganger.domain.workloads.read_scope import is_forbidden, readable_namespaces
+from ganger.domain.workloads.read_scope import is_listing_forbidden, readable_namespaces
 
 _ABOUT_NODES: Final = re.compile(r"kubectl (?:\w+ nodes?\b|cordon|uncordon|drain)")
 _CHANGES_NODES: Final = re.compile(r"kubectl (?:(?:label|patch|taint) nodes?\b|cordon|uncordon|drain)")
@@ -18,7 +18,7 @@ _NAMESPACE: Final = re.compile(r" -n ([\w-]+)")
 
 def without_forbidden_commands(state: State, findings: Sequence[Finding]) -> list[Finding]:
     """`findings`, in which a remedy with such a command is left to an administrator."""
-    own, lacks_nodes = readable_namespaces(state), is_forbidden(state, NODE)
+    own, lacks_nodes = readable_namespaces(state), is_listing_forbidden(state, NODE)
     if not own and not lacks_nodes:
         return list(findings)
 

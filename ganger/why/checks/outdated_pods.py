@@ -17,8 +17,8 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.wording import by_count
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.manifests import Section
-from ganger.domain.workloads.jobs.owners import Maker
+from ganger.domain.workloads.jobs.manifests import ManifestSection
+from ganger.domain.workloads.jobs.owners import OwnerMetadata
 from ganger.domain.workloads.jobs.reader import JobPart, is_active, role_index
 from ganger.why.case.case import Case
 from ganger.why.checks.started import is_pod_running
@@ -62,7 +62,7 @@ def with_outdated_pods_remedy(case: Case, findings: Sequence[Finding]) -> Sequen
         commands=(delete,) if len(pods) <= _MOST_PODS else (),
         stops_no_work=True,
     )
-    told = cause.with_early_clauses([(*names, f" {differ}: {outdated[pods[0]]}")])
+    told = cause.with_clauses_after_first([(*names, f" {differ}: {outdated[pods[0]]}")])
     return [replace(told, remedies=(remedy, *cause.remedies)) if each is cause else each for each in findings]
 
 
@@ -79,10 +79,12 @@ def _outdated_pods(
     manifests = case.manifests_at([pod.manifest for pod in pods])
     for pod in pods:
         manifest = manifests[pod.manifest]
-        owner = next((owners.get(each.uid) for each in Maker.of(manifest["metadata"]).owners), None)
+        owner = next(
+            (owners.get(each.uid) for each in OwnerMetadata.from_metadata(manifest["metadata"]).owners), None
+        )
         if owner is None or owner.facts is None or (index := role_index(owner.facts.roles, pod)) is None:
             continue
-        wanted, own = Section(owner.facts.roles[index].template or {}), Section(manifest)
+        wanted, own = ManifestSection(owner.facts.roles[index].template or {}), ManifestSection(manifest)
         compare = _image_differences if is_placed else _placement_differences
         try:
             difference = next(compare(wanted.at("spec"), own.at("spec")), "")
@@ -95,7 +97,7 @@ def _outdated_pods(
             yield Ref.parse(pod.subject), difference
 
 
-def _placement_differences(wanted: Section, actual: Section) -> Iterator[str]:
+def _placement_differences(wanted: ManifestSection, actual: ManifestSection) -> Iterator[str]:
     for key, value in wanted.at("nodeSelector").fields.items():
         if actual.at("nodeSelector").fields.get(key) != value:
             yield f"the template selects {key}={value}"
@@ -110,7 +112,7 @@ def _placement_differences(wanted: Section, actual: Section) -> Iterator[str]:
                 yield f"the template requests {amount} {name}, not {requests[name]}"
 
 
-def _image_differences(wanted: Section, actual: Section) -> Iterator[str]:
+def _image_differences(wanted: ManifestSection, actual: ManifestSection) -> Iterator[str]:
     """Yield differences in image name or tag only: a webhook may set another registry, or a digest."""
     for pair in _containers_paired_by_name(wanted, actual):
         images = [each.text("image") for each in pair]
@@ -118,7 +120,9 @@ def _image_differences(wanted: Section, actual: Section) -> Iterator[str]:
             yield f"the template has the image {images[0]}"
 
 
-def _containers_paired_by_name(wanted: Section, actual: Section) -> Iterator[tuple[Section, Section]]:
+def _containers_paired_by_name(
+    wanted: ManifestSection, actual: ManifestSection
+) -> Iterator[tuple[ManifestSection, ManifestSection]]:
     for field in ("containers", "initContainers"):
         made = {each.text("name"): each for each in actual.items_of(field)}
         yield from (
@@ -126,6 +130,6 @@ def _containers_paired_by_name(wanted: Section, actual: Section) -> Iterator[tup
         )
 
 
-def _effective_requests(container: Section) -> Mapping[str, Any]:
+def _effective_requests(container: ManifestSection) -> Mapping[str, Any]:
     resources = container.at("resources")
     return {**resources.at("limits").fields, **resources.at("requests").fields}

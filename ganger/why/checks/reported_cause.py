@@ -16,7 +16,7 @@ from ganger.domain.kube.kinds import NODE
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
-from ganger.domain.workloads.read_scope import is_forbidden
+from ganger.domain.workloads.read_scope import is_listing_forbidden
 from ganger.why.case.case import Case
 from ganger.why.case.same_cause import causes_in_messages
 from ganger.why.case.scheduling_unit import SchedulingState
@@ -57,7 +57,7 @@ def with_reported_cause(case: Case, findings: Sequence[Finding]) -> list[Finding
     if doubt.code == Code.SCHEDULING_NOT_JUDGED:
         doubt = replace(doubt, summary=("ganger cannot confirm this",))
         # The note about missing rights says it.
-        if _is_doubt_speculative(case) or is_forbidden(case.state, NODE):
+        if _is_doubt_speculative(case) or is_listing_forbidden(case.state, NODE):
             doubt = replace(doubt, repeats=(reported.code,))
     return [reported, doubt, *others]
 

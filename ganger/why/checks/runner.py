@@ -18,7 +18,7 @@ from ganger.domain.findings.shown import render_finding
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.wording import plural
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE, KUEUE_WORKLOAD
-from ganger.domain.workloads.read_scope import is_forbidden
+from ganger.domain.workloads.read_scope import is_listing_forbidden
 from ganger.why.case.case import Case
 from ganger.why.case.equal_jobs import first_equal_case, may_have_equal_jobs, pods_in_attempt_order
 from ganger.why.checks.check import Check
@@ -91,7 +91,9 @@ def _pods_not_read_finding(case: Case) -> Finding:
         status=Effect.UNKNOWN,
         topic=Topic.PODS_NOT_READ,
         summary=("cannot tell whether it has Pods",),
-        clauses=((NO_PODS_MESSAGE,),) if is_forbidden(case.state, POD) else ((NO_PODS_MESSAGE,), (save,)),
+        clauses=((NO_PODS_MESSAGE,),)
+        if is_listing_forbidden(case.state, POD)
+        else ((NO_PODS_MESSAGE,), (save,)),
     )
 
 

@@ -162,7 +162,7 @@ def is_obviously_running(case: Case) -> bool:
         ):
             return False
     sizes = Counter(pod.group for pod in job.pods)
-    leaves = (leaf for root in job.groups for leaf in state.leaves_of(root.kind, root.key))
+    leaves = (leaf for root in job.groups for leaf in state.leaf_group_keys(root.kind, root.key))
     return all(sizes[leaf] >= state.groups[leaf].min_count for leaf in leaves)
 
 
@@ -173,7 +173,7 @@ def job_pod_counts(case: Case) -> JobCounts:
         kind=ref.kind,
         namespace=ref.namespace,
         name=ref.name,
-        wanted=job.replicas,
+        wanted=job.replicas_without_surge,
         created=sum(not pod.terminal for pod in job.pods),
         bound=len(job.bound),
         running=sum(is_pod_running(case, pod) for pod in job.bound),

@@ -13,11 +13,11 @@ from ganger.domain.kube.taints import (
     Taint,
     Toleration,
     format_taint,
+    indicates_broken_node_or_device,
     is_condition_taint,
     is_safe_to_tolerate,
     is_taint_tolerated,
     parse_taint,
-    reports_fault,
 )
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.nodes.eligibility import fits_if_empty
@@ -120,7 +120,7 @@ def search_node_repairs(context: SearchContext, prover: Prover) -> Iterator[Reme
 
 
 def _is_fault_taint(taint: Taint) -> bool:
-    return taint.effect != PREFER_NO_SCHEDULE and reports_fault(taint)
+    return taint.effect != PREFER_NO_SCHEDULE and indicates_broken_node_or_device(taint)
 
 
 def can_reopen(node: NodeFacts, tolerations: Sequence[Toleration]) -> bool:

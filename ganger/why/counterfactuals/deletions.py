@@ -235,7 +235,7 @@ def _delete_jobs_remedy(context: SearchContext, units: Sequence[_RunningJob]) ->
     keys = {pod.key for unit in units for pod in unit.pods}
     edits += (DeleteObject("Pod", pod.key) for unit in units for pod in unit.pods)
     for root in dict.fromkeys(state.entity_name(pod) for unit in units for pod in unit.pods if pod.group):
-        if all(pod.key in keys or pod.deletion for pod in state.bound_below(*root.split("/", 1))):
+        if all(pod.key in keys or pod.deletion for pod in state.bound_pods_below(*root.split("/", 1))):
             edits += (
                 DeleteObject(group.kind, group.key) for group in reversed(context.groups_of_entity(root))
             )

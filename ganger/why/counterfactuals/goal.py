@@ -33,7 +33,7 @@ class StartGoal(NamedTuple):
         if self.kind == "Pod":
             pod = state.pods.get(self.key)
             return pod is not None and pod.bound_to is not None and not pod.terminal
-        group = state.groups_of(self.kind).get(self.key)
+        group = state.groups_of_kind(self.kind).get(self.key)
         return (
             group is not None
             and _bound_count(state, group) > self.bound
@@ -51,12 +51,12 @@ def _tree_has_minimum(state: State, tree: Tree) -> bool:
 
 
 def _bound_count(state: State, group: Group) -> int:
-    return sum(pod.bound_to is not None for pod in state.bound_below(group.kind, group.key))
+    return sum(pod.bound_to is not None for pod in state.bound_pods_below(group.kind, group.key))
 
 
 def goal_for(state: State, kind: str, key: str) -> StartGoal:
     """The goal that the object, which waits in `state`, starts."""
-    bound = 0 if kind == "Pod" else len(state.bound_below(kind, key))
+    bound = 0 if kind == "Pod" else len(state.bound_pods_below(kind, key))
     return StartGoal(kind, key, bound, state.observed is not None and _are_devices_read(state, kind, key))
 
 
@@ -65,5 +65,8 @@ def _are_devices_read(state: State, kind: str, key: str) -> bool:
         pods = [state.pods[key]] if key in state.pods else []
     else:
         entity = state.entity_of_group(kind, key)
-        pods = [*state.bound_below(kind, key), *(() if entity is None else state.pending_of(entity))]
+        pods = [
+            *state.bound_pods_below(kind, key),
+            *(() if entity is None else state.pending_pods_of(entity)),
+        ]
     return not any(any(unread_device_kinds(state, pod)) for pod in pods if pod.spec.entries)

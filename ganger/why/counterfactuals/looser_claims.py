@@ -15,10 +15,10 @@ from ganger.domain.kube.taints import (
     NO_SCHEDULE,
     Taint,
     format_taint,
+    indicates_broken_node_or_device,
     is_safe_to_tolerate,
     is_taint_tolerated,
     parse_taint,
-    reports_fault,
 )
 from ganger.domain.kube.wording import count_noun, first_few, format_pod_names
 from ganger.why.counterfactuals.cordons import add_toleration
@@ -179,7 +179,11 @@ def search_taint_rule_deletions(context: SearchContext, prover: Prover) -> Itera
 
 def _delete_rules_remedy(context: SearchContext, names: Sequence[str]) -> Remedy:
     rules = context.state.devices.taint_rules
-    first = "repair the devices, then " if any(reports_fault(rules[name].taint) for name in names) else ""
+    first = (
+        "repair the devices, then "
+        if any(indicates_broken_node_or_device(rules[name].taint) for name in names)
+        else ""
+    )
     return Remedy(
         kind="untaintDevices",
         phrase=(f"{first}delete {first_few(f'DeviceTaintRule {name}' for name in names)}",),

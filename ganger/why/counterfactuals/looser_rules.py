@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.edits import Edit, Manifest
 from ganger.domain.findings.finding import Remedy
-from ganger.domain.kube.label_difference import find_label_difference
+from ganger.domain.kube.label_difference import find_unmet_node_labels
 from ganger.domain.kube.node_selectors import Requirement, equals_requirement, parse_term, selector_text
 from ganger.domain.kube.pod_affinity import REQUIRED
 from ganger.domain.kube.pod_shape import PodShape
@@ -147,7 +147,7 @@ def search_selector_fix(context: SearchContext, prover: Prover) -> Iterator[Reme
     shapes = set()
     for shape in context.shapes:
         if (shape.node_selector or shape.required) and (
-            found := find_label_difference(shape, map(nodes.facts, nodes.names()))
+            found := find_unmet_node_labels(shape, map(nodes.facts, nodes.names()))
         ):
             changes |= {one: found.correct_typo(one) for one in found.lacked}
             shapes.add(shape)

@@ -13,7 +13,7 @@ from ganger.domain.findings.edits import ChangeObject, Manifest, PutObject
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.node_facts import NodeFacts, node_facts
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key, round_quota
+from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key, round_up_to_quota_unit
 from ganger.domain.kube.resources import PODS, to_quantity
 from ganger.domain.kube.wording import count_noun, first_few, plural
 from ganger.domain.nodes.eligibility import fits_if_empty
@@ -148,7 +148,7 @@ def _may_use_node_like(context: SearchContext, model: str) -> bool:
     if node.taints or node.unschedulable:
         node = _facts_as_new_node(context, model)
     if context.groups and (key := context.groups[0].topology_key):
-        bound = state.bound_below(context.entity.kind, context.entity.key)
+        bound = state.bound_pods_below(context.entity.kind, context.entity.key)
         taken = {
             state.nodes.facts(pod.node).labels.get(key)
             for pod in bound
@@ -191,7 +191,7 @@ def _is_large_enough(context: SearchContext, facts: NodeFacts, shape: PodShape) 
     devices = NodeDrivers(context, facts.name).device_count
 
     def offered(resource: str) -> int:
-        as_devices = devices if context.state.devices.class_for_resource(resource) else 0
+        as_devices = devices if context.state.devices.class_for_extended_resource(resource) else 0
         return int(facts.allocatable.get(resource, 0)) or as_devices
 
     return all(offered(resource) >= amount for resource, amount in asked.items())
@@ -302,7 +302,8 @@ def _search_new_node_kind(
     sizes = [Counter({name: int(amount) for name, amount in each.allocatable.items()}) for each in every]
     size = min(sizes, key=lambda each: _size_sort_key(requests, each), default=Counter({PODS: most}))
     lacking = {
-        name: round_quota(name, requests[name]) for name in sorted(requests - size, key=gpus_first_key)
+        name: round_up_to_quota_unit(name, requests[name])
+        for name in sorted(requests - size, key=gpus_first_key)
     }
     amounts = {name: to_quantity(name, amount) for name, amount in {**size, **lacking}.items()}
     words = ", ".join(f"{format_amount(name, amount)} {name}" for name, amount in lacking.items())

@@ -19,12 +19,12 @@ from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.resources import PODS
 from ganger.domain.nodes.eligibility import fits_if_empty, node_eligibility
 from ganger.domain.nodes.node_columns import Mask
-from ganger.domain.nodes.pods_that_fit import pods_that_fit
+from ganger.domain.nodes.pods_that_fit import count_pods_that_fit
 from ganger.domain.scheduling.capacity_bound import CapacityBound
 from ganger.domain.state.asks import demand_of
 from ganger.domain.state.objects import POD_GROUP, Pod, PodStage
 from ganger.domain.state.queue import Entity
-from ganger.domain.state.refused import Demand
+from ganger.domain.state.refused_entities import Demand
 from ganger.domain.state.state import State
 
 Amounts: TypeAlias = tuple[int, ...]
@@ -75,7 +75,7 @@ class Rivalry:
 
     def __init__(self, state: State, own: Entity) -> None:
         self._state, self._own = state, own
-        self._pods = [pod for pod in state.pending_of(own) if pod.deletion is None]
+        self._pods = [pod for pod in state.pending_pods_of(own) if pod.deletion is None]
         self._shapes = Counter(pod.spec.shape for pod in self._pods)
         root = None if own.is_pod else state.group_of(own.name)
         self._groups = [] if root is None else list(state.forest.tree(root).groups())
@@ -151,7 +151,7 @@ class Rivalry:
 
     @cached_property
     def _domains_of_members(self) -> set[str | None]:
-        nodes, bound = self._state.nodes, self._state.bound_below(self._own.kind, self._own.key)
+        nodes, bound = self._state.nodes, self._state.bound_pods_below(self._own.kind, self._own.key)
         facts = (nodes.facts(pod.node) for pod in bound if pod.node is not None and pod.node in nodes)
         return {each.labels.get(str(self._topology_key)) for each in facts}
 
@@ -241,7 +241,7 @@ def _pods_fitting_on(node: NodeFacts, shape: PodShape) -> int:
     if not fits_if_empty(node, shape):
         return 0
     requests = ((PODS, 1), *shape.requests)
-    return pods_that_fit((int(node.allocatable.get(name, 0)), int(amount)) for name, amount in requests)
+    return count_pods_that_fit((int(node.allocatable.get(name, 0)), int(amount)) for name, amount in requests)
 
 
 # How many Pods still fit on some nodes after rival Pods were placed there, in any order and on any nodes.
@@ -265,7 +265,7 @@ class FreeNode(NamedTuple):
 
 def min_places_left(request: Amounts, nodes: Mapping[FreeNode, int], rivals: Mapping[Amounts, int]) -> int:
     """Return how many Pods with `request` surely fit. `nodes` and `rivals` map to their numbers."""
-    places = {node: pods_that_fit(zip(node.free, request, strict=True)) for node in nodes}
+    places = {node: count_pods_that_fit(zip(node.free, request, strict=True)) for node in nodes}
     contested = {node: count for node, count in nodes.items() if node.rivals}
 
     def bound_by_places() -> int:

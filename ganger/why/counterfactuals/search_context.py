@@ -14,7 +14,7 @@ from ganger.domain.findings.phrase import join_phrases
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.taints import Taint
 from ganger.domain.kube.wording import by_count, format_pod_names
-from ganger.domain.scheduling.gpu.followers import with_stand_ins
+from ganger.domain.scheduling.gpu.followers import with_follower_placeholders
 from ganger.domain.state.asks import count_missing_pods
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
@@ -53,12 +53,12 @@ class SearchContext:
     @cached_property
     def waiting(self) -> list[Pod]:
         """The waiting Pods of the entity, oldest first, without those that are being deleted."""
-        return [pod for pod in self.state.pending_of(self.entity) if pod.deletion is None]
+        return [pod for pod in self.state.pending_pods_of(self.entity) if pod.deletion is None]
 
     @cached_property
     def pods_to_place(self) -> list[Pod]:
         """`waiting`, and the followers with which a leader is tried."""
-        return with_stand_ins(self.state, self.groups[0] if self.groups else None, self.waiting)
+        return with_follower_placeholders(self.state, self.groups[0] if self.groups else None, self.waiting)
 
     @cached_property
     def shortfall(self) -> RoomShortfall:
@@ -96,7 +96,7 @@ class SearchContext:
     @cached_property
     def leaves(self) -> list[str]:
         """The PodGroups of the entity by key, which may not exist."""
-        return [] if self.entity.is_pod else self.state.leaves_of(self.entity.kind, self.entity.key)
+        return [] if self.entity.is_pod else self.state.leaf_group_keys(self.entity.kind, self.entity.key)
 
     @cached_property
     def groups(self) -> list[Group]:
@@ -138,7 +138,7 @@ class SearchContext:
             self.state.members_of(leaf).bound or self.state.members_of(leaf).foreign for leaf in self.leaves
         ):
             return None
-        pods = tuple(pod.key for pod in self.state.pending_of(self.entity))
+        pods = tuple(pod.key for pod in self.state.pending_pods_of(self.entity))
         return RecreateObjects(pods, tuple((group.kind, group.key) for group in self.groups), rewrite)
 
     def copy_of(self, kind: str, key: str, name: str) -> Manifest:

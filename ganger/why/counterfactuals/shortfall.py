@@ -13,7 +13,7 @@ import numpy as np
 from ganger.domain.kube.resources import PODS
 from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.node_columns import MAX_INT64_AMOUNT, AmountArray, Mask
-from ganger.domain.nodes.pods_that_fit import pods_that_fit, pods_that_fit_each
+from ganger.domain.nodes.pods_that_fit import count_pods_that_fit, count_pods_that_fit_per_node
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 
@@ -51,7 +51,7 @@ class RoomShortfall:
     def room_on(self, node: str, freed: Mapping[str, int] = {}) -> int:
         """Count the Pods for which `node` has room, with `freed` more of its resources."""
         row = self._row[node]
-        return pods_that_fit(
+        return count_pods_that_fit(
             (int(self._free[name][row]) + freed.get(name, 0), asked) for name, asked in self._asked.items()
         )
 
@@ -126,7 +126,7 @@ class RoomShortfall:
 
     def _room_per_node(self, amounts: Mapping[str, AmountArray]) -> AmountArray:
         resources = ((amounts[name], asked) for name, asked in self._asked.items())
-        return pods_that_fit_each(resources, np.full(len(self._names), 2**31))
+        return count_pods_that_fit_per_node(resources, np.full(len(self._names), 2**31))
 
     def _sum_by_domain(self, room: AmountArray) -> Counter[str | None]:
         sums: Counter[str | None] = Counter()

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from copy import deepcopy
 from functools import partial
 
-from ganger.domain.creation.containers import containers_of, stated_resources, to_base_units
+from ganger.domain.creation.containers import containers_of, declared_requests_or_limits, to_base_units
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.resources import (
@@ -80,7 +80,7 @@ def _requests_by_container(spec: Manifest, resource: str) -> dict[str, int]:
 
 
 def _requested_amount(owner: Manifest, resource: str) -> int:
-    return to_base_units(resource, stated_resources(owner, "requests").get(resource, "0"))
+    return to_base_units(resource, declared_requests_or_limits(owner, "requests").get(resource, "0"))
 
 
 def _lower_request_remedy(
@@ -139,7 +139,7 @@ def _capped_total(spec: Manifest, resource: str, ceiling: int) -> int:
 def _cap_request(owner: Manifest, resource: str, ceiling: int) -> None:
     if _requested_amount(owner, resource) > ceiling:
         owner["resources"]["requests"][resource] = to_quantity(resource, ceiling)
-        if resource in stated_resources(owner, "limits") and not _allows_overcommit(resource):
+        if resource in declared_requests_or_limits(owner, "limits") and not _allows_overcommit(resource):
             owner["resources"]["limits"][resource] = to_quantity(resource, ceiling)
 
 

@@ -15,7 +15,7 @@ from ganger.domain.nodes.plugins.claims.volume_binding import VolumeBinding
 from ganger.domain.nodes.plugins.claims.volume_zone import VolumeZone
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.state.unread_claims import evaluable_claimant
+from ganger.domain.state.unread_claims import claims_that_can_be_evaluated
 
 _MAX_DEMANDS = 8
 
@@ -27,7 +27,7 @@ class WaitingClaims:
 
     def __init__(self, state: State, pods: Sequence[Pod]) -> None:
         self._state = state
-        self._claimants = [evaluable_claimant(state, pod) for pod in pods]
+        self._claimants = [claims_that_can_be_evaluated(state, pod) for pod in pods]
         self.any_devices = any(each.entries or each.extended for each in self._claimants)
         self.any_volumes = any(each.volumes for each in self._claimants)
 
@@ -67,7 +67,7 @@ class WaitingClaims:
         return {key for key in keys if key in claims and claims[key].is_read_write_once_pod}
 
     def _devices_of(self, pod: Pod) -> Iterator[DeviceId]:
-        claimant = self._state.claimant(pod)
+        claimant = self._state.claimant_of(pod)
         for consumer in filter(None, (claimant, claimant.group)):
             yield from self._devices_by_uid.get(consumer.uid, ())
 

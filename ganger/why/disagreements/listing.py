@@ -10,7 +10,7 @@ from ganger.advising.logged_advice import decode_advice
 from ganger.advising.scheduler_verdicts import find_scheduler_refusal, refusal_messages
 from ganger.advising.second_scheduler import ATTEMPT_WINDOW_US, SecondScheduler
 from ganger.advising.unjudged_reasons import unjudged_reasons_for
-from ganger.domain.describing.advice import advice_on_binding
+from ganger.domain.describing.advice import advice_if_binding_is_unfit
 from ganger.domain.describing.event_summaries import describe_advice
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.times import SECOND, rfc3339
@@ -18,7 +18,7 @@ from ganger.domain.log.events import ALL_ADVICE, DIFFERING_ADVICE, DIFFERS, Advi
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.read_scope import is_single_moment
+from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.times.moments import Moment
 from ganger.why.disagreements.plain_manifests import Manifest
 from ganger.why.disagreements.smallest_example import smallest_example
@@ -127,7 +127,7 @@ def _is_recorded(cluster: Cluster) -> bool:
 
 
 def _compute_advice(cluster: Cluster) -> Iterator[Advised]:
-    if is_single_moment(cluster.state):
+    if is_snapshot_without_history(cluster.state):
         scheduler = SecondScheduler(cluster, cluster.state_at(cluster.position))
         yield from filter(None, map(scheduler.advise_on_listed_refusal, scheduler.refused_entity_names()))
         return
@@ -191,7 +191,7 @@ def _confirm_binding(cluster: Cluster, state: State, advice: Advised) -> tuple[s
         other = _state_at_time(cluster, at)
         if (same := other.pods.get(pod.key)) is not None:
             other = Trial(cluster, other, 0).assume([PodDeleted(key=same.key, uid=same.uid)]).state
-        if node in other.node_records and advice_on_binding(other, pod, node, at) is None:
+        if node in other.node_records and advice_if_binding_is_unfit(other, pod, node, at) is None:
             return None
     return pod.spec.scheduler, f"bound it to {node}"
 

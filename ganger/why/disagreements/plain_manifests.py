@@ -139,7 +139,7 @@ def _volume_claim_keys(state: State, pod: Pod) -> list[str]:
 
 def _resource_claims(state: State, pod: Pod) -> list[tuple[str, str]]:
     """The entries of a pending Pod, each with the name of its claim."""
-    named = state.claimant(pod).claim_names() if pod.node is None else {}
+    named = state.claimant_of(pod).claim_names_by_entry() if pod.node is None else {}
     return [(entry, name) for entry, name in named.items() if name is not None]
 
 

@@ -143,4 +143,6 @@ def _pods_counted_by_rules(state: State, waiting: Sequence[Pod], bound: Sequence
     usage = state.nodes.usage_for_cycle(state.profile_for(waiting))
     shapes = {shape for _, shape in pods_with_shapes(state, waiting)}
     rules = [counts for shape in shapes if (counts := relevant_topology_counts(usage, shape)) is not None]
-    return {pod.key for counts in rules for pod in bound if counts.is_affected_by(state.peer_of(pod))}
+    return {
+        pod.key for counts in rules for pod in bound if counts.is_affected_by(state.affinity_peer_of(pod))
+    }

@@ -5,14 +5,14 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from ganger.domain.describing.figures import CauseKind
-from ganger.domain.describing.next_try import describe_shortfall, describe_uncounted_pods
+from ganger.domain.describing.next_try import describe_min_count_shortfall, describe_uncounted_pods
 from ganger.domain.findings.phrase import Phrase, phrase
 from ganger.domain.kube.messages import NEEDED_MEMBER
 from ganger.domain.kube.readable_amounts import format_amount
 from ganger.domain.kube.wording import by_count, count_noun
 from ganger.domain.log.events import GroupFinding, ShapeFinding
 from ganger.domain.scheduling.gpu.rack import affinity_topology_key
-from ganger.domain.state.group_forest import Chain, Tree
+from ganger.domain.state.group_forest import ParentChain, Tree
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.state import State
 from ganger.why.explaining.analysis import RootCause
@@ -64,7 +64,7 @@ def cause_of_gating(question: Question, group: Group) -> RootCause | None:
     )
 
 
-def _missing_parent_cause(chain: Chain) -> RootCause | None:
+def _missing_parent_cause(chain: ParentChain) -> RootCause | None:
     if chain.missing is None or len(chain.groups) < 2:
         return None
     last = chain.groups[-1]
@@ -222,7 +222,7 @@ def _domain_clause(path: Sequence[GroupFinding]) -> str:
 def _pinned_domain_clauses(state: State, last: GroupFinding) -> tuple[str, ...]:
     """The note that only one domain was tried because members already run there; empty if there are none."""
     kind, _, key = last.group.partition("/")
-    nodes = {pod.node for pod in state.bound_below(kind, key)}
+    nodes = {pod.node for pod in state.bound_pods_below(kind, key)}
     domains = {
         state.nodes.facts(node).labels.get(str(last.topology_key))
         for node in nodes
@@ -354,7 +354,7 @@ def describe_gated_group(question: Question, group: Group) -> str:
     gated = state.members_of(group.key).gated if group.kind == POD_GROUP else {}
     if gated:
         return f"{len(gated)} Pod{'s have' if len(gated) > 1 else ' has'} scheduling gates"
-    lacking = describe_shortfall(state, group)
+    lacking = describe_min_count_shortfall(state, group)
     if lacking:
         return f"lacks {', '.join(lacking)}"
     return "has its quorum, waits for other groups"

@@ -62,7 +62,7 @@ def explain(
         case "Pod":
             return explain_pod(question, state.pods[key])
         case "PodGroup" | "CompositePodGroup":
-            return explain_group(question, state.groups_of(kind)[key])
+            return explain_group(question, state.groups_of_kind(kind)[key])
         case "Node":
             return _explain_node(question, state.node_records[key])
         case _:

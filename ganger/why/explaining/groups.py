@@ -38,7 +38,7 @@ from ganger.why.explaining.trees import with_tree_details
 
 def explain_group(question: Question, group: Group) -> Analysis:
     state = question.state
-    bound = state.bound_below(group.kind, group.key)
+    bound = state.bound_pods_below(group.kind, group.key)
     entity = state.entity_of_group(group.kind, group.key)
     ended = ended_pods_by_group(state) if entity is None else Counter[str | None]()
     analysis = Analysis(
@@ -62,7 +62,7 @@ def _explain_settled_group(
 ) -> Analysis:
     """Explain a group without waiting members: all are placed or have ended, or there are none."""
     state = question.state
-    leaves = state.leaves_of(group.kind, group.key)
+    leaves = state.leaf_group_keys(group.kind, group.key)
     on_nodes, over = sum(len(each.pods) for each in analysis.bound), sum(ended[leaf] for leaf in leaves)
     if on_nodes or over:
         short = "" if over else below_minimum_note(state, group)
@@ -79,7 +79,7 @@ def _explain_settled_group(
 
 def _describe_empty_group(state: State, group: Group) -> str:
     """Describe why a group has no members that could wait."""
-    leaves = state.leaves_of(group.kind, group.key)
+    leaves = state.leaf_group_keys(group.kind, group.key)
     foreign = sum(len(state.members_of(leaf).foreign) for leaf in leaves)
     if foreign:
         return f"its {count_noun(foreign, 'Pod')} {by_count(foreign, 'uses', 'use')} another scheduler"
@@ -93,7 +93,7 @@ def _explain_waiting_group(question: Question, analysis: Analysis, group: Group,
     stands = question.next_step or describe_next_attempt(state, entity, question.now)
     if analysis.bound:
         on_nodes = sum(len(each.pods) for each in analysis.bound)
-        leaves = state.leaves_of(group.kind, group.key)
+        leaves = state.leaf_group_keys(group.kind, group.key)
         waiting = sum(len(state.members_of(leaf).pending) for leaf in leaves)
         running = describe_running_members(on_nodes, assumed_below(state, group))
         stands = f"{running}, {waiting} pending{_members_note(state, group)}; {stands}"
@@ -145,7 +145,7 @@ def _members_note(state: State, group: Group) -> str:
 
 def _terminating_note(state: State, group: Group) -> str:
     """The members on nodes that are being deleted, as a note; empty if there are none."""
-    leaving = [pod for pod in state.bound_below(group.kind, group.key) if pod.deletion is not None]
+    leaving = [pod for pod in state.bound_pods_below(group.kind, group.key) if pod.deletion is not None]
     if not leaving:
         return ""
     return f"; {format_pod_names(leaving)} {by_count(len(leaving), 'is', 'are')} being deleted"

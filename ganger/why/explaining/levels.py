@@ -32,12 +32,16 @@ from ganger.domain.nodes.filter import Evaluation, run_filters
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.plugins import gpu_packing
 from ganger.domain.nodes.plugins.registry import CLAIM_SCORES, SCORES
-from ganger.domain.nodes.score import Scores, score_nodes, weight_of
+from ganger.domain.nodes.score import Scores, plugin_weight, score_nodes
 from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.scheduling.policy import NodeWithVictims as Node
 from ganger.domain.scheduling.preemption import units_by_node
 from ganger.domain.scheduling.victims import DisruptionUnit as Evicted
-from ganger.domain.scheduling.victims import budget_allowances, count_budget_violations, subject_of
+from ganger.domain.scheduling.victims import (
+    budget_allowances,
+    count_budget_violations,
+    pod_or_group_subject_of,
+)
 from ganger.domain.state.objects import Pod
 from ganger.why.explaining.analysis import Analysis
 from ganger.why.explaining.causes import cause_of_refusal
@@ -196,7 +200,7 @@ def _score_weights(profile: Profile, example: ScoredNode | None) -> dict[str, in
     """Return the weight of each score plugin. The scores about claims rate only Pods with claims."""
     rated = () if example is None else example.scores
     scoring = (plugin for plugin in SCORES if plugin not in CLAIM_SCORES or plugin.name in rated)
-    own = {plugin.name: weight_of(plugin, profile.weights) for plugin in scoring}
+    own = {plugin.name: plugin_weight(plugin, profile.weights) for plugin in scoring}
     own |= {score.name: score.weight for score in profile.added_scores}
     return own | ({gpu_packing.NAME: gpu_packing.WEIGHT} if profile.packs_gpus else {})
 
@@ -327,7 +331,7 @@ def _with_preemption_details(again: RepeatedAttempt, preemption: Preemption) -> 
     broken = count_budget_violations(budget_allowances(state), cleared)
     evictable = tuple(
         EvictedUnit(
-            unit=subject_of(state, unit),
+            unit=pod_or_group_subject_of(state, unit),
             order=order,
             priority=unit.priority,
             pods=names_without_namespace(pod.key for pod in unit.pods),

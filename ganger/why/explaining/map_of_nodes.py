@@ -62,7 +62,7 @@ def _needed_pods(state: State, explanation: Explained, waiting: Sequence[Pod]) -
 
 def _pending_pods_below(state: State, group: Group) -> list[Pod]:
     """The pending Pods of a PodGroup, or of all those below a composite."""
-    leaves = state.leaves_of(group.kind, group.key)
+    leaves = state.leaf_group_keys(group.kind, group.key)
     return [state.pods[key] for leaf in leaves for key in state.members_of(leaf).pending]
 
 
@@ -72,7 +72,7 @@ def _deciding_pod(state: State, explanation: Explained, waiting: Sequence[Pod]) 
     if cause is None:
         return waiting[-1]
     group = state.group_of(cause.path[-1]) if cause.path else None
-    leaves = () if group is None else state.leaves_of(group.kind, group.key)
+    leaves = () if group is None else state.leaf_group_keys(group.kind, group.key)
     below = [pod for pod in waiting if pod.group in leaves] or waiting
     named = set(cause.pods)
     return next((pod for pod in below if pod.name in named), below[-1])
@@ -115,7 +115,7 @@ def _room_on_nodes(state: State, needed: NeededPods, now: int) -> dict[str, Room
     """The room on every node, by its name. Raises PluginError if an enabled plugin cannot be used."""
     entity = state.entity_of(needed.pod)
     assert entity is not None, "the Pod waits"
-    own = list(state.pending_of(entity))
+    own = list(state.pending_pods_of(entity))
     room = _room_by_domain(state, needed, policy_of(state).node_usage_for(entity, own, now))
     if held := {node for each in reservations_for_others(state, entity, now) for node in each.nodes}:
         otherwise = _room_by_domain(state, needed, usage_with_nominated(state, entity.priority, own))
@@ -184,7 +184,7 @@ def _explain_refused_node(evaluation: Evaluation, row: int, node: NodeFacts, sha
         return RoomOnNode(finding, reason=", ".join(map(insufficient_text, lacks)), lacks=tuple(lacks))
     reason, name = next(iter(filter_by_reason.items()))
     plugin = filter_named(name)
-    obstacle = plugin.blocking_trait(node, shape) if isinstance(plugin, NodeFilter) else None
+    obstacle = plugin.describe_blocking_trait(node, shape) if isinstance(plugin, NodeFilter) else None
     return RoomOnNode(NodeFit.RULED_OUT, reason=str(obstacle or reason))
 
 
@@ -194,7 +194,9 @@ def _nodes_outside_topology(state: State, needed: NeededPods) -> Iterator[tuple[
     for group in needed.chain:
         if (key := group.topology_key) is None:
             continue
-        taken = {labels.get(str(pod.node), {}).get(key) for pod in state.bound_below(group.kind, group.key)}
+        taken = {
+            labels.get(str(pod.node), {}).get(key) for pod in state.bound_pods_below(group.kind, group.key)
+        }
         for name, own in labels.items():
             if key not in own:
                 yield name, f"lacks the label {key}"
@@ -246,7 +248,7 @@ def _own_pods(state: State, subject: str) -> list[Pod]:
     if kind == "Pod" and (pod := state.pods.get(key)) is not None:
         return [pod] if state.stage_of(pod) in (PodStage.PENDING, PodStage.BOUND) else []
     if kind in (POD_GROUP, COMPOSITE) and (group := state.group_of(subject)) is not None:
-        return [*state.bound_below(kind, key), *_pending_pods_below(state, group)]
+        return [*state.bound_pods_below(kind, key), *_pending_pods_below(state, group)]
     return []
 
 

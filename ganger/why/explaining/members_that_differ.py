@@ -64,7 +64,7 @@ def differing_pods(state: State, root: Group, members: Sequence[Pod]) -> list[Po
     `members` are Pods of a tree. Its Pods on nodes are checked, too.
     """
     first = members[0].spec.scheduler
-    pods = (*members, *state.bound_below(root.kind, root.key))
+    pods = (*members, *state.bound_pods_below(root.kind, root.key))
     if root.alpha is not None:
         return [pod for pod in pods if pod.spec.scheduler != first]
     return [pod for pod in pods if _must_match_fields(pod) != (first, root.priority, root.preemption_policy)]
@@ -160,7 +160,7 @@ def bound_pods_by_domain(state: State, group: Group) -> dict[str | None, list[Po
     None is the domain of deleted nodes and of nodes without the label.
     """
     found: dict[str | None, list[Pod]] = {}
-    for pod in state.bound_below(group.kind, group.key):
+    for pod in state.bound_pods_below(group.kind, group.key):
         known = pod.node is not None and pod.node in state.node_records
         labels = state.nodes.facts(str(pod.node)).labels if known else {}
         found.setdefault(labels.get(str(group.topology_key)), []).append(pod)

@@ -10,8 +10,8 @@ from msgspec.structs import replace
 from ganger.domain.describing.figures import Eviction, Gate, LogMoment, ObjectRef, Quorum, VerdictKind
 from ganger.domain.describing.next_try import (
     describe_awaited_victims,
-    describe_missing_parts,
-    describe_shortfall,
+    describe_min_count_shortfall,
+    describe_what_gate_awaits,
     next_try_us,
     queue_position,
     retry_event_types,
@@ -21,7 +21,7 @@ from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import PodEvicted
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
-from ganger.domain.state.pre_bind import bind_deadline_of, binding_blocker
+from ganger.domain.state.pre_bind import bind_deadline_of, find_binding_blocker
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.state import State
 from ganger.why.explaining.analysis import Analysis
@@ -91,12 +91,12 @@ def quorum_part(question: Question, group: Group) -> Quorum:
     lacking: tuple[str, ...] = ()
     placeable = None
     if entity is not None:
-        lacking = describe_missing_parts(state, entity, group)
+        lacking = describe_what_gate_awaits(state, entity, group)
         found = group_finding_of(question.attempt, group.subject)
         if found is not None and found.status == "Unschedulable":
             placeable = found.placed
     elif not created and not _has_ended_pods(state, group):
-        lacking = describe_shortfall(state, group)
+        lacking = describe_min_count_shortfall(state, group)
     return Quorum(
         policy=group.policy,
         min_count=group.min_count,
@@ -147,7 +147,7 @@ def group_verdict(
 ) -> VerdictKind:
     """The state of `group`. Its waiting Pods are in the queue as `entity`; `ended` counts others."""
     state = question.state
-    leaves = state.leaves_of(group.kind, group.key)
+    leaves = state.leaf_group_keys(group.kind, group.key)
     bound = any(state.members_of(leaf).bound for leaf in leaves)
     if entity is None:
         if assumed_below(state, group):
@@ -221,7 +221,7 @@ def eviction_part(question: Question, *, whole: bool = True) -> Eviction | None:
 
 def assumed_below(state: State, group: Group) -> list[Pod]:
     """The members of `group`, and of the groups below it, which wait to be bound."""
-    on_nodes = state.bound_below(group.kind, group.key) if state.assumed else ()
+    on_nodes = state.bound_pods_below(group.kind, group.key) if state.assumed else ()
     return [pod for pod in on_nodes if pod.key in state.assumed]
 
 
@@ -234,7 +234,7 @@ def binding_note(state: State, pod: Pod) -> str:
     """Describe what the assumed `pod` waits for, and how long. The text follows its name."""
     if pod.deletion is not None:
         return "will not be bound"
-    found = binding_blocker(state, pod)
+    found = find_binding_blocker(state, pod)
     if found is None:
         return "is ready to be bound"
     if found.waits_for is None:

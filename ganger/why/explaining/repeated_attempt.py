@@ -15,7 +15,7 @@ from ganger.domain.scheduling.cycle import decide, shape_findings, with_schedule
 from ganger.domain.scheduling.diagnosis import Diagnosis, diagnose_unschedulable
 from ganger.domain.scheduling.group_to_try import pods_to_try
 from ganger.domain.scheduling.group_tree import GroupOutcome, schedule_tree, try_tree
-from ganger.domain.scheduling.nominated_nodes import nominated_row
+from ganger.domain.scheduling.nominated_nodes import nominated_row_if_fits
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.scheduling.policies import group_to_try_for, policy_of
 from ganger.domain.state.objects import Pod
@@ -86,7 +86,7 @@ class RepeatedAttempt(NamedTuple):
         pod = self.single_pod()
         ((_, shape),) = pods_with_shapes(self.state, [pod])
         usage = self._node_usage()
-        row = nominated_row(usage, pod, shape)
+        row = nominated_row_if_fits(usage, pod, shape)
         if row is None:
             rows = place_pods(usage, shape, 1)
             row = rows[0] if rows else None

@@ -37,7 +37,7 @@ def with_next_steps(case: Case, findings: Sequence[Finding]) -> list[Finding]:
 def _add_next_steps(case: Case, findings: Sequence[Finding]) -> list[Finding]:
     extended = [_append_steps(case, each, _specific_steps(case, each)) for each in findings]
     causes = [each for each in extended if (each.is_blocking or each.needs_change) and not each.repeats]
-    if any(not one.is_not_enough for each in extended for one in each.remedies):
+    if any(not one.leaves_job_blocked for each in extended for one in each.remedies):
         return extended
     from ganger.why.next_steps.by_code import STEPS, next_step_for, step_for_doubt
 
@@ -125,7 +125,7 @@ def _lock_owners(case: Case, finding: Finding) -> list[tuple[Ref]]:
 
 def _locks_of(reader: JobReader, manifest: Mapping[str, Any]) -> tuple[str, ...]:
     try:
-        facts = reader.facts(manifest)
+        facts = reader.parse_job(manifest)
     except ValueError:
         return ()  # the answer about that job says what is invalid
     return () if facts.has_ended else facts.locks

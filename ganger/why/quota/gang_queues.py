@@ -9,9 +9,9 @@ from ganger.domain.kube.resources import CPU, to_quantity
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.quota.gang_queues import ByResource, GangQueue, GangQueues, QueuedGang, sum_by_resource
 from ganger.domain.quota.kai import GPU
-from ganger.domain.quota.volcano import queue_ceiling
+from ganger.domain.quota.volcano import max_resources_of_queue
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.makers import ManifestsAt
+from ganger.domain.workloads.jobs.owner_lookup import ManifestsAt
 from ganger.domain.workloads.queues.gang_queues import GangQueueReader
 from ganger.domain.workloads.queues.kai import KAI_QUEUES, NO_PAST_USE
 from ganger.domain.workloads.queues.kai_shares import fair_shares_in
@@ -28,7 +28,7 @@ from ganger.why.quota.listing import (
 
 def volcano_queues(state: State, manifests_at: ManifestsAt) -> QueuesOfSystem:
     """List Volcano's Queues. Quota is `spec.deserved`; limit, what capability and guarantees leave."""
-    return _list_queues(VOLCANO_QUEUES, state, manifests_at, queue_ceiling)
+    return _list_queues(VOLCANO_QUEUES, state, manifests_at, max_resources_of_queue)
 
 
 def kai_queues(state: State, manifests_at: ManifestsAt) -> QueuesOfSystem:

@@ -111,7 +111,7 @@ class _KueueListing:
                 quota_amount(pair.resource, amounts[pair], pair.flavor)
                 for pair in sorted(amounts, key=_pair_sort_key)
             ),
-            since=rfc3339(reserved.since_us if reserved else workload.queued_us),
+            since=rfc3339(reserved.since_us if reserved else workload.queue_order_time_us),
             priority=workload.priority,
         )
         (self._holders if reserved else self._waiters)[queue.node].append(job)
@@ -135,7 +135,7 @@ class _KueueListing:
             limit=tree.potential_available(node, pair) + kept_below if pair.flavor else None,
             used=self._used[node][pair],
             borrowed=0 if tree.parent(node) is None else tree.borrowed(node, pair),
-            lent=tree.lent(node, pair),
+            lent=tree.unused_quota_lent_out(node, pair),
             waiting=self._waiting[node][pair],
         )
         if "Workload" in self._objects.unread and not self._objects.workloads:
@@ -172,7 +172,7 @@ def _requests_by_flavor(workload: KueueWorkload, queue: ClusterQueue) -> Counter
 def _workload_sort_key(workload: KueueWorkload) -> tuple[int, int, str]:
     """The higher priority first, then the older."""
     reserved = workload.reservation
-    return -workload.priority, reserved.since_us if reserved else workload.queued_us, workload.key
+    return -workload.priority, reserved.since_us if reserved else workload.queue_order_time_us, workload.key
 
 
 def _pair_sort_key(pair: FlavorResource) -> tuple[bool, str, tuple[int, str]]:

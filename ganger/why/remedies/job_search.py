@@ -104,9 +104,9 @@ class JobSearch:
         pods = [pod for pod in self._case.cached_for_all_jobs(pods_that_will_end) if pod.key in state.pods]
         for other in state.queue.entities.values():
             if other.name in state.gpu.holds or (
-                state.nominated and any(p.nominated for p in state.pending_of(other))
+                state.nominated and any(p.nominated for p in state.pending_pods_of(other))
             ):
-                pods += state.pending_of(other)
+                pods += state.pending_pods_of(other)
         pods = [
             pod
             for pod in pods
@@ -118,7 +118,9 @@ class JobSearch:
         trial.assume(PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node) for pod in pods)
         others = (name for name in trial.state.gpu.vacancies if entity and name != entity.name)
         short = [name.split("/", 1) for name in others if trial.state.group_of(name) is not None]
-        trial.edit([DeleteObject(kind, key) for kind, key in short if not trial.state.bound_below(kind, key)])
+        trial.edit(
+            [DeleteObject(kind, key) for kind, key in short if not trial.state.bound_pods_below(kind, key)]
+        )
         return trial
 
     def _search_on(self, trial: Trial, only: tuple[Finder, ...]) -> HelpfulChanges:
@@ -222,8 +224,8 @@ def _under_published_policy(original: Trial, goal: Entity) -> Trial:
 
     Without the store of `ganger schedule`, the holds are found anew, by the policy on its Lease.
     """
-    state, pod = original.state, next(original.state.pending_of(goal), None)
-    published = published_policy(state, pod.spec.scheduler) if pod and state.others_decide else None
+    state, pod = original.state, next(original.state.pending_pods_of(goal), None)
+    published = published_policy(state, pod.spec.scheduler) if pod and state.is_observe_only else None
     if not (pod and state.observed and published and published.is_gpu and (policy := published.gpu_settings)):
         return original.fork()
     config = replace(state.config, gpu=policy, retry="onChange")

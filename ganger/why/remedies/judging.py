@@ -36,7 +36,7 @@ def verify_remedy(case: Case, findings: Sequence[Finding], remedy: Remedy, budge
         remedy = _unprove_if_needs_healing(
             _with_kueue_victims(mark_result(remedy, left), case, after), case, after
         )
-        only_lacks_room = all(each.is_shortage for each in left if each.needs_change)
+        only_lacks_room = all(each.lacks_what_others_use for each in left if each.needs_change)
         if remedy.remains in ((), _UNRELIABLE) or not only_lacks_room or remedy.kind == WAIT_FOR_JOBS:
             return replace(remedy, then_waits=False)
         is_repair = remedy.then_waits or (

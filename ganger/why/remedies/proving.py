@@ -320,7 +320,10 @@ def _drops_unmodelled_request(case: Case, remedy: Remedy) -> bool:
     annotations = {name for system in ADAPTERS for name in system.requests_in}
     return any(
         not annotations.isdisjoint(plan.trial.manifest_at(pod.manifest)["metadata"].get("annotations") or ())
-        or any("/" in name and name not in state.nodes.totals() for name, _ in pod.spec.shape.requests)
+        or any(
+            "/" in name and name not in state.nodes.allocatable_and_used_totals()
+            for name, _ in pod.spec.shape.requests
+        )
         for pod in pods_of_others
     )
 
@@ -334,7 +337,7 @@ def _adapt_to_gang_queue(case: Case, remedy: Remedy) -> Remedy | None:
     unit, state, raises = case.unit, case.state, "raisePriority" in remedy.kind.split("+")
     if not (raises or remedy.evicts) or unit is None or unit.group is None or unit.reported.system is None:
         return remedy
-    from ganger.domain.quota.kai import is_preemptible, kai_overruns
+    from ganger.domain.quota.kai import exceeded_kai_limits, is_preemptible
     from ganger.domain.workloads.queues.kai import KAI_QUEUES
     from ganger.domain.workloads.queues.volcano import VOLCANO_QUEUES
     from ganger.why.counterfactuals.higher_priority import higher_priority_text
@@ -362,7 +365,9 @@ def _adapt_to_gang_queue(case: Case, remedy: Remedy) -> Remedy | None:
     classes = ((each.value, f"PriorityClass {name}") for name, each in state.priority_classes.items())
     higher = (each for each in classes if floor < each[0] <= HIGHEST_USER_PRIORITY)
     value, example = min(higher, default=(floor + 1, str(floor + 1)))
-    if reader is KAI_QUEUES and kai_overruns(tree, own._replace(preemptible=is_preemptible("", value))):
+    if reader is KAI_QUEUES and exceeded_kai_limits(
+        tree, own._replace(preemptible=is_preemptible("", value))
+    ):
         return None  # with that priority it is not preemptible, and must fit the quota
     if str(value) == remedy.after:
         return remedy

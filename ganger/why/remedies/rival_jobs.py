@@ -23,7 +23,7 @@ from ganger.domain.scheduling.capacity_bound import CapacityBound
 from ganger.domain.state.gpu.job_records import is_in_return_window
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
-from ganger.domain.state.refused import Demand
+from ganger.domain.state.refused_entities import Demand
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
@@ -259,7 +259,7 @@ def _rivals_taking_nodes(plan: PlannedJob, rivalry: Rivalry, rivals: Sequence[_R
 
 
 def _has_claims_or_affinity(plan: PlannedJob, entity: Entity) -> bool:
-    pods: list[Pod] = list(plan.trial.state.pending_of(entity))
+    pods: list[Pod] = list(plan.trial.state.pending_pods_of(entity))
     return plan.trial.state.has_claims(pods) or not all(
         needs_only_resources(plan.trial.state, each) for each in pods
     )

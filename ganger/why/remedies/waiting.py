@@ -60,7 +60,7 @@ def search_wait_remedy(
     if goes_on and queued is not None and is_gated:
         goes_on = bool(fits_on_flavor_nodes(queued))
     if (search := JobSearch(case, budget)).never_gets_nodes():
-        is_only_cause = all(each.is_shortage for each in findings if each.needs_change)
+        is_only_cause = all(each.lacks_what_others_use for each in findings if each.needs_change)
         if is_only_cause and can_run_pods_sequentially(case) and not search.shrinking_remedy_kinds():
             return WaitOutcome.HELPS, Remedy(kind=WAIT_FOR_JOBS, phrase=(_IN_TURN,))
         return WaitOutcome.UNKNOWN if goes_on else WaitOutcome.IN_VAIN, None

@@ -15,8 +15,8 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, WORKLO
 from ganger.domain.log.events import Added, ObjectObserved, PodAdded
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.workloads.jobs.job_view import view_of
-from ganger.domain.workloads.jobs.makers import Makers
-from ganger.domain.workloads.jobs.owners import Maker, normalize_kind, parents_by_name
+from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
+from ganger.domain.workloads.jobs.owners import OwnerMetadata, guess_parents_by_name, normalize_kind
 from ganger.domain.workloads.jobs.registry import READERS
 from ganger.history.lives import subject_in_log
 from ganger.store.log import PAGE
@@ -54,9 +54,9 @@ def find_owning_job(cluster: Cluster, child: Ref, kind: str, name: str) -> Ref:
     """
     for stored in cluster.log.history(child.subject):
         if stored.type == f"{child.kind}Added":
-            maker = Maker.of(cluster.manifest_at(stored.position)["metadata"])
+            maker = OwnerMetadata.from_metadata(cluster.manifest_at(stored.position)["metadata"])
             for owner in maker.owners:
-                for each in (owner, maker.parent_by_labels(owner), *parents_by_name(owner)):
+                for each in (owner, maker.parent_by_labels(owner), *guess_parents_by_name(owner)):
                     if each is not None and (normalize_kind(each.qualified), each.name) == (
                         normalize_kind(kind),
                         name,
@@ -68,7 +68,7 @@ def find_owning_job(cluster: Cluster, child: Ref, kind: str, name: str) -> Ref:
 def _current_subjects(cluster: Cluster, job: Ref) -> list[str]:
     with cluster.lock:
         cluster.refresh()
-        view = view_of(cluster.state, cluster.manifests_at, job, Makers.of(cluster))
+        view = view_of(cluster.state, cluster.manifests_at, job, OwnerLookup.for_cluster(cluster))
         parts = [subject_in_log(part.ref) for part in view.parts]
         return [*(group.subject for group in view.groups), *(pod.subject for pod in view.pods), *parts]
 
@@ -102,6 +102,6 @@ def _objects_named_after(cluster: Cluster, job: Ref) -> Iterator[_OwnedObject]:
 
 def _owner_subjects(metadata: Mapping[str, Any], job: Ref) -> frozenset[str]:
     """Return the owners' subjects, and `job` if labels or names lead to it past unread objects."""
-    maker = Maker.of(metadata)
-    named = [subject_in_log(job)] if job.name in maker.job_names(normalize_kind(job.kind)) else []
+    maker = OwnerMetadata.from_metadata(metadata)
+    named = [subject_in_log(job)] if job.name in maker.candidate_job_names(normalize_kind(job.kind)) else []
     return frozenset((*named, *(f"{each.kind}/{job.namespace}/{each.name}" for each in maker.owners)))

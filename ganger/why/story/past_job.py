@@ -9,7 +9,7 @@ from ganger.domain.kube.kinds import POD_GROUP, WORKLOAD, find_kind
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.read_scope import is_single_moment
+from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.group_titles import GroupTitles
 from ganger.history.lives import ObjectLife
 from ganger.store.chain import StoredEvent
@@ -33,7 +33,9 @@ class PastJob:
     def __init__(self, excerpt: Excerpt) -> None:
         self.excerpt, cluster = excerpt, excerpt.cluster
         self._only_moment = (
-            cluster.state.position if cluster.is_observed and is_single_moment(cluster.state) else None
+            cluster.state.position
+            if cluster.is_observed and is_snapshot_without_history(cluster.state)
+            else None
         )
         self.titles, self.first_state = GroupTitles(cluster), cluster.log.begins_after()
         self._state: State | None = None

@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from ganger.domain.describing.contention import Contention, contention_of
+from ganger.domain.describing.contention import Contention, find_contested_resource
 from ganger.domain.findings.phrase import Phrase, Ref, RefList
 from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.times import SECOND, parse_rfc3339
@@ -142,7 +142,7 @@ def rivals_on_nodes(case: Case, since: int, until: tuple[int, int]) -> Rivals:
 
     for key, pod in state.pods.items():
         track_use(key, pod, is_new=False)
-    own_manifest = next(state.pending_of(state.queue.entities[first.entity])).manifest
+    own_manifest = next(state.pending_pods_of(state.queue.entities[first.entity])).manifest
     for stored in cluster.log.read(state.position, until[0]):
         event = EVENT_READER.decode_event(stored.type, stored.line)
         fold(state, (event,))
@@ -152,7 +152,7 @@ def rivals_on_nodes(case: Case, since: int, until: tuple[int, int]) -> Rivals:
             what = "changed" if isinstance(event.payload, ev.Updated) else "was added"
             changes.append(RoomChange(event.position, event.at, ev.subjects_of_event(event.payload)[0], what))
     entity = state.queue.entities.get(first.entity)
-    last = None if entity is None else contention_of(state, entity, also_if_untried=True)
+    last = None if entity is None else find_contested_resource(state, entity, also_if_untried=True)
     nodes = first.nodes | (last or first).nodes
     uses = [each for each in uses if each.place in nodes and each.job != first.entity]
     others, is_cut_off = _uses_by_owner(cluster, uses, manifests, own_manifest)
@@ -185,7 +185,7 @@ def _uses_by_owner(
 
 def _contention(case: Case) -> Contention | None:
     entity = None if case.record is None else entity_of(case.state, case.record)
-    return None if entity is None else contention_of(case.state, entity)
+    return None if entity is None else find_contested_resource(case.state, entity)
 
 
 def rivals_in_kueue(case: Case, since: int, until: tuple[int, int]) -> Rivals:

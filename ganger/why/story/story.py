@@ -6,7 +6,7 @@ from itertools import groupby, pairwise
 from typing import Final
 
 from ganger.domain.findings.finding import Stage
-from ganger.domain.findings.phrase import Audience, sees_all
+from ganger.domain.findings.phrase import Audience, always_visible
 from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.kinds import find_kind
 from ganger.domain.kube.times import SECOND, rfc3339
@@ -35,7 +35,7 @@ def build_story_page(
     limit: int | None = None,
     types: Collection[str] = (),
     newest_first: bool = False,
-    sees: Callable[[str], bool] = sees_all,
+    sees: Callable[[str], bool] = always_visible,
     on_rivals: Callable[[Rivals], None] = lambda _: None,
 ) -> StoryPage:
     """Return up to `limit` items between two positions; with `types` only those.

@@ -15,7 +15,7 @@ from ganger.domain.admission import faults
 from ganger.domain.admission.api_types.core import Pod
 from ganger.domain.admission.api_types.structs import decode
 from ganger.domain.admission.pods import pod_faults, set_defaults
-from ganger.domain.admission.priority import SYSTEM_CLASSES, default_priority_class
+from ganger.domain.admission.priority import SYSTEM_CLASSES, default_priority_class_name
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log.envelope import canonical_json
@@ -44,7 +44,7 @@ def assume_admitted(trial: Trial, group: Group) -> Trial:
     state = trial.state
     waiting = [
         state.pods[pod]
-        for leaf in state.leaves_of(group.kind, group.key)
+        for leaf in state.leaf_group_keys(group.kind, group.key)
         for pod in state.members_of(leaf).gated
     ]
     if waiting:
@@ -181,7 +181,7 @@ def resolve_pod_priority(state: State, pod: Mapping[str, Any], group: Mapping[st
     if "priority" in pod:
         return int(pod["priority"])
     name = pod.get("priorityClassName") or group.get("priorityClassName")
-    name = name or default_priority_class(state.priority_classes) or ""
+    name = name or default_priority_class_name(state.priority_classes) or ""
     found = state.priority_classes.get(name) or SYSTEM_CLASSES.get(name)
     return 0 if found is None else found.value
 

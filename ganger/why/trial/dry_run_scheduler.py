@@ -19,7 +19,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import AGREES, INCOMPLETE, Event, NodeDeleted, PodAdded, PodAssumed
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.objects import Group, Pod
-from ganger.domain.state.pre_bind import binding_blocker
+from ganger.domain.state.pre_bind import find_binding_blocker
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
@@ -68,7 +68,7 @@ class Opinion(NamedTuple):
         """Describe what a Pod waits for, if its scheduler has already chosen its volumes or devices."""
         for place in self.decision.bindings:
             pod = replace(self.before.pods[place.pod], node=place.node)
-            found = binding_blocker(self.before, pod) if isinstance(place, PodAssumed) else None
+            found = find_binding_blocker(self.before, pod) if isinstance(place, PodAssumed) else None
             if found is not None and found.waits_for is not None:
                 return f"{pod.name} waits for {found.waits_for}"
         return None
@@ -166,7 +166,7 @@ class DryRunScheduler:
         )
         trial, group = trial.fork(), self._group_in(trial.state) or group
         if not opinion.refuses and (
-            rule := apply_stricter_rules(trial, group, list(state.pending_of(entity)))
+            rule := apply_stricter_rules(trial, group, list(state.pending_pods_of(entity)))
         ):
             narrowed = self._try_entity(trial.state, trial.state.queue.entities[entity.name])
             if narrowed.refuses and self._entity_in(trial.state) is not None:
@@ -220,7 +220,7 @@ class DryRunScheduler:
         entity = self._entity_in(state)
         if entity is None:
             return False
-        complete = max((pod.arrival for pod in state.pending_of(entity)), default=0)
+        complete = max((pod.arrival for pod in state.pending_pods_of(entity)), default=0)
         return any(
             then.position >= complete and self._refuses(then)
             for then in self._states_at_refusal(state, refusal)
@@ -244,7 +244,7 @@ class DryRunScheduler:
     def _refuses(self, state: State) -> bool | None:
         opinion = self.opinion_on(state)
         if opinion is not None:
-            return not opinion.decision.binds_all
+            return not opinion.decision.binds_all_tried_pods
         return None if self._entity_in(state) is None else True  # it lacks members
 
     def _states_at_refusal(self, state: State, refusal: SchedulerRefusal) -> Iterator[State]:

@@ -31,15 +31,15 @@ from ganger.domain.log.events import (
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import JobView, view_of
-from ganger.domain.workloads.jobs.makers import ManifestsAt
+from ganger.domain.workloads.jobs.owner_lookup import ManifestsAt
 from ganger.domain.workloads.jobs.pods_of_jobs import manifest_name, qualified_kind, read_job_facts
 from ganger.domain.workloads.jobs.reader import JobFacts, JobReader
-from ganger.domain.workloads.jobs.registry import READER_OF, Readers, readers_in
-from ganger.domain.workloads.jobs.summaries import with_summary
-from ganger.domain.workloads.other_kinds import is_job_kind
+from ganger.domain.workloads.jobs.registry import READER_OF, ReadersByKind, readers_in
+from ganger.domain.workloads.jobs.summaries import with_pod_count_summary
 from ganger.domain.workloads.read_kinds.field_selection import pick_declared_fields
 from ganger.domain.workloads.registry import READ_KINDS
 from ganger.domain.workloads.trimming.declaration import ReadKind
+from ganger.domain.workloads.undeclared_kinds import is_job_kind
 from ganger.why.counterfactuals.search_context import as_user_manifest
 from ganger.worker.batch import Batch
 
@@ -94,13 +94,13 @@ def _rewrite_and_apply(batch: Batch, manifest: Manifest, rewrite: Rewrite) -> Pu
 # Edits of kinds that are only read, and what the controller of a job does after one.
 
 
-def read_kind_for(manifest: Mapping[str, Any], readers: Readers = READER_OF) -> ReadKind | None:
+def read_kind_for(manifest: Mapping[str, Any], readers: ReadersByKind = READER_OF) -> ReadKind | None:
     """The kind of `manifest`, if that is only read."""
     kind = qualified_kind(manifest)
     return readers[kind].declared if kind in readers else _DECLARED.get(kind)
 
 
-def read_kind_of(edit: Edit, readers: Readers) -> ReadKind | None:
+def read_kind_of(edit: Edit, readers: ReadersByKind) -> ReadKind | None:
     """The kind of the object that `edit` changes, if that is only read."""
     if isinstance(edit, PutObject):
         return read_kind_for(edit.manifest, readers)
@@ -138,7 +138,9 @@ def read_kind_edit_events(
     else:
         return list(job_deletion_events(view_of(state, manifests_at, ref)))
     facts = None if reader is None else read_job_facts(reader, manifest)
-    body = Raw(canonical_json(manifest if reader is None else with_summary(reader, manifest, facts)))
+    body = Raw(
+        canonical_json(manifest if reader is None else with_pod_count_summary(reader, manifest, facts))
+    )
     seen = ObjectObserved(key=key, kind=kind.name, object=body, uid=uid if stored is None else stored.uid)
     if reader is None or facts is None or stored is None:
         return [seen]

@@ -5,8 +5,8 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec import Raw
 
-from ganger.domain.admission.claims.volume_claims import default_storage_class
-from ganger.domain.devices.resource_claims import claim_entries
+from ganger.domain.admission.claims.volume_claims import default_storage_class_name
+from ganger.domain.devices.resource_claims import parse_claim_entries
 from ganger.domain.kube.kinds import (
     PERSISTENT_VOLUME_CLAIM,
     POD,
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 def number_of_claims(spec: Mapping[str, Any]) -> int:
     """Count the claims that controllers create for each Pod with `spec`."""
     volumes = sum("ephemeral" in volume for volume in spec.get("volumes") or ())
-    return volumes + sum(bool(entry.template) for entry in claim_entries(spec))
+    return volumes + sum(bool(entry.template) for entry in parse_claim_entries(spec))
 
 
 class PlannedClaims:
@@ -44,7 +44,7 @@ class PlannedClaims:
             if "ephemeral" in volume:
                 template = volume["ephemeral"].get("volumeClaimTemplate") or {}
                 self._plan_volume(state, objects, volume.get("name", ""), template.get("spec") or {})
-        for entry in claim_entries(spec):
+        for entry in parse_claim_entries(spec):
             key = f"{namespace}/{entry.template}"
             if entry.template and (found := objects.get(RESOURCE_CLAIM_TEMPLATE.name, key)):
                 self._devices[entry.name] = (found.get("spec") or {}).get("spec") or {}
@@ -52,7 +52,7 @@ class PlannedClaims:
     def _plan_volume(self, state: State, objects: "Batch", name: str, spec: Mapping[str, Any]) -> None:
         """Plan a WaitForFirstConsumer volume; leave out any other, since it can be in any zone."""
         if spec.get("storageClassName") is None:
-            spec = {**spec, "storageClassName": default_storage_class(objects) or ""}
+            spec = {**spec, "storageClassName": default_storage_class_name(objects) or ""}
         storage_class = state.volumes.classes.get(spec["storageClassName"])
         if storage_class is None:
             self.left_out[name] = "has no known StorageClass"

@@ -11,9 +11,9 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Payload, PodAssumed, PodBound
-from ganger.domain.scheduling.gpu.avoided_nodes import refusals_of
+from ganger.domain.scheduling.gpu.avoided_nodes import node_refusals_of_job
 from ganger.domain.state.gpu.node_closures import is_closed_to_namespace
-from ganger.domain.state.gpu.refusals import may_refuse_any_binding
+from ganger.domain.state.gpu.refusals import is_refused_on_several_nodes
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -49,8 +49,8 @@ def relies_on_healing(before: State, after: State, entity: Entity, happened: Ite
     """
     setbacks = before.gpu.setbacks
     own = before.queue.entities.get(entity.name)
-    refusals = setbacks.refusals.get(entity.name, ()) if own is None else refusals_of(before, own)
-    if may_refuse_any_binding(refusals):
+    refusals = setbacks.refusals.get(entity.name, ()) if own is None else node_refusals_of_job(before, own)
+    if is_refused_on_several_nodes(refusals):
         return True
     unreliable = {each.node for each in refusals}
     unreliable.update(
@@ -86,6 +86,6 @@ def is_declared_stuck(state: State, pod: Pod) -> bool:
     """Whether the policy `gpu` has found `pod` stuck. Without its store, the Event PodStuck reports that."""
     if pod.key in state.gpu.setbacks.stuck:
         return True
-    if pod.deletion is None or not state.others_decide:
+    if pod.deletion is None or not state.is_observe_only:
         return False
     return any(each.reason == "PodStuck" for each in events_about(state, pod.namespace, pod.uid))

@@ -29,9 +29,9 @@ from ganger.domain.log.events import (
 )
 from ganger.domain.scheduling.cycle import decide_for
 from ganger.domain.scheduling.decision import Decision
-from ganger.domain.scheduling.gpu.reservations import next_timed_change
+from ganger.domain.scheduling.gpu.reservations import next_timer_expiry
 from ganger.domain.state.gpu.stuck_pods import new_stuck_events
-from ganger.domain.state.objects import starting_or_ending_keys
+from ganger.domain.state.objects import starting_or_ending_pod_keys
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
@@ -160,7 +160,9 @@ class Trial:
         state, end = self._writable_state(), self.now + MAX_TRIAL_US
         self._append(new_stuck_events(state, self.now))
         prolong_setbacks(state, self.now, end + 1)
-        changing = [key for key in starting_or_ending_keys(state.pods.values()) if not self._is_stuck(key)]
+        changing = [
+            key for key in starting_or_ending_pod_keys(state.pods.values()) if not self._is_stuck(key)
+        ]
         for key in changing:
             _prolong_pod(state, key)
         kubelet, controllers = Kubelet(state, changing), ControllerManager(state)
@@ -179,7 +181,7 @@ class Trial:
                 if not any(isinstance(each, PodBound | PodAssumed) for each in batch.payloads):
                     refused_at = state.position + len(batch.payloads), self.now
             else:
-                due = earliest(due, None if state.policy is None else next_timed_change(state, self.now))
+                due = earliest(due, None if state.policy is None else next_timer_expiry(state, self.now))
                 if due is None or due > end:
                     return None
                 self.now = max(self.now, due)

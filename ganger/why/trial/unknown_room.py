@@ -55,7 +55,7 @@ def describe_total_shortage(cluster: Cluster, state: State, group: Group) -> str
             max(int(nodes.facts(name).allocatable.get(resource, 0)) - nodes.used(name).get(resource, 0), 0)
             for name in nodes.names()
         )
-        if requests[resource] > free and state.devices.class_for_resource(resource) is None:
+        if requests[resource] > free and state.devices.class_for_extended_resource(resource) is None:
             needs, have = format_amount_pair(resource, requests[resource], free)
             return f"it needs {needs} {resource} in all, the nodes have {have} free"
     return ""

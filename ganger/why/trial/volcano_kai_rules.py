@@ -14,7 +14,7 @@ from ganger.domain.log.events import PAYLOADS, NodeUpdated, Payload, PodDeleted,
 from ganger.domain.state.gpu.minimum import TASK_LABEL
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.gang_systems.hyper_nodes import hyper_node_domains
+from ganger.domain.workloads.gang_systems.hyper_nodes import hyper_node_by_node
 from ganger.domain.workloads.gang_systems.kai import Kai
 from ganger.domain.workloads.gang_systems.volcano import MINIMUM_OF_TASKS, NETWORK_TOPOLOGY
 from ganger.domain.workloads.queues.gang_queues import pending_pods_of
@@ -25,7 +25,7 @@ from ganger.domain.workloads.read_kinds.gang_queues import (
     KAI_TOPOLOGY,
     VOLCANO_POD_GROUP,
 )
-from ganger.domain.workloads.read_kinds.objects import object_of
+from ganger.domain.workloads.read_kinds.objects import find_manifest
 from ganger.domain.workloads.trimming.declaration import ReadKind
 from ganger.why.trial.trial import Trial
 
@@ -39,12 +39,12 @@ def resolve_topology_aliases(trial: Trial, group: Group) -> bool:
     names = {
         each.get("topologyConstraint", {}).get("topology") for each in (spec, *spec.get("subGroups", ()))
     }
-    topologies = [object_of(state, KAI_TOPOLOGY, name) for name in names if name]
+    topologies = [find_manifest(state, KAI_TOPOLOGY, name) for name in names if name]
     if len(topologies) != 1 or topologies[0] is None:
         return False
     levels = topologies[0].get("spec", {}).get("levels", ())
     labels = {each["alias"]: each["nodeLabel"] for each in levels if {"alias", "nodeLabel"} <= set(each)}
-    leaves = state.leaves_of(root.kind, root.key)
+    leaves = state.leaf_group_keys(root.kind, root.key)
     groups = {
         each.subject: each
         for key in leaves
@@ -63,7 +63,7 @@ def constrain_to_hyper_node(trial: Trial, group: Group) -> bool:
     topology = spec.get("networkTopology")
     if not topology or topology.get("mode", "hard") != "hard":
         return False
-    if (domains := hyper_node_domains(state, topology)) is None:
+    if (domains := hyper_node_by_node(state, topology)) is None:
         return False
     label, payloads = HYPER_NODE.kind.name, list[Payload]()
     manifests = trial.manifests_at(state.node_records[name].manifest for name in domains)
@@ -96,7 +96,7 @@ def _require_task_minimums(trial: Trial, group: Group) -> str:
         "notJudged", ()
     ):
         return ""
-    bound, pending = state.bound_below(group.kind, group.key), pending_pods_of(state, group.key)
+    bound, pending = state.bound_pods_below(group.kind, group.key), pending_pods_of(state, group.key)
     counted, spare = Counter(dict(pod.labels).get(TASK_LABEL) for pod in bound), []
     for pod in pending:
         counted[task := dict(pod.labels).get(TASK_LABEL)] += 1
@@ -152,7 +152,7 @@ def _gpu_sharing_pods(trial: Trial, pods: Sequence[Pod]) -> Iterator[tuple[Pod, 
 def _root_and_spec(state: State, group: Group, kind: ReadKind) -> tuple[Group, Mapping[str, Any]]:
     """The root above `group`, and the spec of its object; an empty one if that is not of `kind`."""
     root = state.forest.ancestor_chain(group.kind, group.key).root or group
-    found = object_of(state, kind, root.key)
+    found = find_manifest(state, kind, root.key)
     return root, found.get("spec", {}) if found and found["metadata"]["uid"] == root.uid else {}
 
 

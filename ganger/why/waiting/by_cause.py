@@ -176,7 +176,7 @@ def _uid_of(case: Case) -> str:
 
 def _object_names_in(case: Case) -> frozenset[str]:
     job = case.job
-    leaves = (leaf for root in job.groups for leaf in case.state.leaves_of(root.kind, root.key))
+    leaves = (leaf for root in job.groups for leaf in case.state.leaf_group_keys(root.kind, root.key))
     keys = (*(part.ref.key for part in job.parts), *(each.key for each in (*job.pods, *job.groups)), *leaves)
     return frozenset(key.partition("/")[2] for key in keys)
 

@@ -8,7 +8,7 @@ from contextlib import suppress
 from functools import cached_property
 from typing import NamedTuple
 
-from ganger.domain.describing.contention import waiting_since
+from ganger.domain.describing.contention import wait_start_time
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Ref
@@ -94,7 +94,7 @@ def _gpus_declared_by_groups(case: Case) -> Iterator[PodCountAndGpus]:
     for group in case.job.groups:
         spec = case.manifests_at([group.manifest])[group.manifest]["spec"]
         if not spec.get("podSets"):
-            yield 1, gpu_counts_for(case.state).of_amounts(parse_amounts(spec.get("requests") or {}))
+            yield 1, gpu_counts_for(case.state).of_summed_requests(parse_amounts(spec.get("requests") or {}))
         elif not unplannable_group_reason(case.cluster, case.state, group):
             for pods in spec["podSets"]:
                 yield gpus_of_template(
@@ -110,7 +110,7 @@ def wait_start_of(case: Case, headline: Finding) -> int | None:
     job, state = case.job, case.state
     stopped = (pod for pod in filter(is_active, job.pods) if not is_pod_running(case, pod))
     times = [_pod_wait_start(case, pod) for pod in stopped if not runs_on_lost_node(case, pod)]
-    if case.record is not None and (since := waiting_since(state, case.record)) is not None:
+    if case.record is not None and (since := wait_start_time(state, case.record)) is not None:
         times.append(since)
     if headline.said is not None and headline.code != Code.STARTUP_CRASHED:  # that quote is as old as its Pod
         times.append(headline.said.since)

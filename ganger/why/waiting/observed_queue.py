@@ -28,11 +28,11 @@ from ganger.domain.findings.phrase import Audience, Ref, join_phrases
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.events import VerdictObserved
 from ganger.domain.state.objects import Group
-from ganger.domain.state.pre_bind import binding_blocker
+from ganger.domain.state.pre_bind import find_binding_blocker
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
-from ganger.domain.workloads.gang_systems.adapter import Adapter
-from ganger.domain.workloads.read_scope import is_single_moment
+from ganger.domain.workloads.gang_systems.adapter import GangSystemAdapter
+from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.gaps import describe_gaps_at
 from ganger.why.case.case import Case
 from ganger.why.checks.registry import checks_of
@@ -47,7 +47,7 @@ class GatedGang(NamedTuple):
     """A `group` without Pods that `system` gates. `said` is the reason that it reports."""
 
     group: Group
-    system: Adapter
+    system: GangSystemAdapter
     said: VerdictObserved
 
 
@@ -59,7 +59,7 @@ def gated_gangs(cluster: Cluster, state: State) -> Iterator[GatedGang]:
     for _, group in sorted({**state.groups, **state.composites}.items()):
         if not group.foreign or state.forest.ancestor_chain(group.kind, group.key).root not in (None, group):
             continue
-        if not with_pods.isdisjoint(state.leaves_of(group.kind, group.key)):
+        if not with_pods.isdisjoint(state.leaf_group_keys(group.kind, group.key)):
             continue
         system = gang_system_adapter(cluster, group)
         admission = last_admission_verdict(cluster, state, group)
@@ -95,12 +95,13 @@ def _with_observed_lane(state: State, waiter: QueuedEntity) -> QueuedEntity:
     if entity.gate is not None:
         return waiter
     # kube-scheduler nominates a Pod for its node while it waits for volumes or devices.
-    for pod in (replace(pod, node=pod.nominated) for pod in state.pending_of(entity) if pod.nominated):
-        if (found := binding_blocker(state, pod)) is not None and found.waits_for is not None:
+    for pod in (replace(pod, node=pod.nominated) for pod in state.pending_pods_of(entity) if pod.nominated):
+        if (found := find_binding_blocker(state, pod)) is not None and found.waits_for is not None:
             return replace(
                 waiter, lane=BINDING, due=None, waits_for=describe_assumed_pod(pod, found.waits_for)
             )
-    if entity.rejected and is_single_moment(state):  # the objects after it in a list are no changes
+    # The objects after it in a list are no changes.
+    if entity.rejected and is_snapshot_without_history(state):
         return replace(
             waiter,
             lane=Lane.UNSCHEDULABLE,

@@ -9,7 +9,7 @@ from msgspec import UNSET
 from ganger.advising.unread_objects import NO_PODS_MESSAGE, has_read_pods
 from ganger.domain.describing.figures import LogMoment, ObjectRef
 from ganger.domain.findings.finding import Finding
-from ganger.domain.findings.phrase import Audience, Ref, sees_all
+from ganger.domain.findings.phrase import Audience, Ref, always_visible
 from ganger.domain.findings.shown import render_finding
 from ganger.domain.gpus.cards import ceil_to_cards, to_card_count
 from ganger.domain.kube.kinds import NAMESPACE, POD
@@ -18,9 +18,9 @@ from ganger.domain.kube.wording import by_count, count_noun, plural
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.ownership import namespaces_in
 from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.other_kinds import job_kinds_in
 from ganger.domain.workloads.read_kinds.objects import is_kind_read
-from ganger.domain.workloads.read_scope import is_forbidden, recorded_namespaces
+from ganger.domain.workloads.read_scope import is_listing_forbidden, recorded_namespaces
+from ganger.domain.workloads.undeclared_kinds import job_kinds_in
 from ganger.history.gaps import describe_gaps_at
 from ganger.history.lookup.jobs import all_jobs
 from ganger.history.times.moments import Moment
@@ -53,7 +53,7 @@ def overview_at(
     cluster: Cluster,
     moment: Moment | None,
     namespace: str | None,
-    sees: Callable[[str], bool] = sees_all,
+    sees: Callable[[str], bool] = always_visible,
     on_started: Callable[[Case], None] = lambda _: None,
     *,
     within_s: float | None = None,
@@ -84,7 +84,7 @@ def overview_at(
             *(() if has_pods else (f"{NO_PODS_MESSAGE}. So a job that is not listed may wait, too",)),
         ),
         has_read_pods=has_pods,
-        is_restricted=is_forbidden(state, POD),
+        is_restricted=is_listing_forbidden(state, POD),
         not_watched=(state.observed is not None and describe_gaps_at(cluster.log, now)) or UNSET,
         not_looked_at=_unread_kinds_note(state, namespace, recorded) if state.observed and has_pods else "",
     )
@@ -95,7 +95,7 @@ def unstarted_jobs(
     state: State,
     now: int,
     namespace: str | None,
-    sees: Callable[[str], bool] = sees_all,
+    sees: Callable[[str], bool] = always_visible,
     on_started: Callable[[Case], None] = lambda _: None,
     limit: CheckTimeLimit | None = None,
 ) -> list[UnstartedJob]:
@@ -159,7 +159,7 @@ def _unchecked_jobs_note(jobs: int) -> str:
 
 def _incompleteness_notes(state: State, namespace: str | None, recorded: set[str] | None) -> Iterator[str]:
     if recorded is not None and namespace not in recorded:
-        unknown = "could not be read" if is_forbidden(state, POD) else "are not recorded"
+        unknown = "could not be read" if is_listing_forbidden(state, POD) else "are not recorded"
         yield f"the jobs of namespaces that {unknown} are not listed"
     elif namespace is not None and _is_unknown_namespace(state, namespace):
         yield f'there is no namespace "{namespace}" among those that were read'
@@ -169,7 +169,7 @@ def _incompleteness_notes(state: State, namespace: str | None, recorded: set[str
     elif refused := [
         reader.declared.kind.resource
         for reader in readers_in(state).values()
-        if is_forbidden(state, reader.declared.kind)
+        if is_listing_forbidden(state, reader.declared.kind)
         and not any(is_kind_read(state, reader.declared, place) for place in recorded or [namespace or ""])
     ]:
         yield f"{', '.join(refused)} could not be read, so one that has no Pods is not listed"

@@ -6,7 +6,7 @@ from msgspec import UNSET, UnsetType
 from ganger.domain.describing.figures import LogMoment, ObjectRef
 from ganger.domain.findings.finding import Outlook
 from ganger.domain.findings.shown import JobCounts, ShownFinding
-from ganger.domain.kube.wording import by_count, guessed_shares_note
+from ganger.domain.kube.wording import by_count, guessed_gpu_shares_note
 
 
 class UnstartedJob(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
@@ -80,7 +80,7 @@ class UnstartedJobs(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     @property
     def guessed_shares_note(self) -> str:
         """A sentence about the `unknown_shares` of all jobs; empty without any."""
-        return guessed_shares_note(name for each in self.items for name in each.unknown_shares or ())
+        return guessed_gpu_shares_note(name for each in self.items for name in each.unknown_shares or ())
 
     @property
     def verb(self) -> str:

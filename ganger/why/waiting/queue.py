@@ -4,7 +4,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.contention import capacity_users, contention_of, overtakers
+from ganger.domain.describing.contention import (
+    find_contested_resource,
+    users_of_contested_resource,
+    younger_jobs_started_first,
+)
 from ganger.domain.describing.queue_listing import QueuedEntity, QueueListing, list_queue
 from ganger.domain.state.state import State
 from ganger.worker.cluster import Cluster
@@ -15,7 +19,7 @@ MAX_WIDE_ENTITIES: Final = 100
 
 def queue_listing_of(cluster: Cluster, state: State, now: int, *, wide: bool = False) -> QueueListing:
     """The queue of `state` at `now` (microseconds). If it is `wide`, also who has what each entity lacks."""
-    if not state.others_decide:
+    if not state.is_observe_only:
         listing = list_queue(state, now)
     else:
         from ganger.why.waiting.observed_queue import (
@@ -34,11 +38,11 @@ def with_contention(state: State, listing: QueueListing) -> QueueListing:
 
 def _waiter_with_contention(state: State, waiter: QueuedEntity) -> QueuedEntity:
     entity = state.queue.entities.get(waiter.entity)
-    contention = None if entity is None else contention_of(state, entity)
+    contention = None if entity is None else find_contested_resource(state, entity)
     if contention is None:
         return replace(waiter, held_by=(), overtaken_by=())
     return replace(
         waiter,
-        held_by=tuple(each.subject for each in capacity_users(state, contention)),
-        overtaken_by=tuple(each.subject for each in overtakers(state, contention)),
+        held_by=tuple(each.subject for each in users_of_contested_resource(state, contention)),
+        overtaken_by=tuple(each.subject for each in younger_jobs_started_first(state, contention)),
     )

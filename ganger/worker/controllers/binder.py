@@ -6,7 +6,7 @@ Source: kube-scheduler 1.37, PreBind of VolumeBinding and DynamicResources.
 from collections.abc import Iterable
 
 from ganger.domain.log import events as ev
-from ganger.domain.state.pre_bind import binding_events
+from ganger.domain.state.pre_bind import binding_outcome_events
 from ganger.domain.state.state import State
 from ganger.worker.batch import Batch
 from ganger.worker.controllers.controller import Controller
@@ -29,4 +29,4 @@ class SimulatedBinder(Controller):
         return _SINGLE_KEY if state.assumed and isinstance(payload, kinds) else ()
 
     def reconcile(self, state: State, batch: Batch, key: str) -> None:
-        batch.payloads.extend(binding_events(state, batch.now))
+        batch.payloads.extend(binding_outcome_events(state, batch.now))

@@ -25,7 +25,7 @@ class EphemeralVolumeController(Controller):
 
     @staticmethod
     def is_needed(state: State) -> bool:
-        return bool(state.volumes.claims) or state.claims.any_in_use or state.observed is not None
+        return bool(state.volumes.claims) or state.claims.any_pod_uses_claims or state.observed is not None
 
     def initial_keys(self, state: State) -> Iterable[str]:
         wanted = [
@@ -51,7 +51,7 @@ class EphemeralVolumeController(Controller):
 
     def _track_pod_claims(self, pod: Pod) -> list[str]:
         uses = () if pod.spec.volumes is None else pod.spec.volumes.claims
-        if keys := [use.key_for(pod.key) for use in uses if use.ephemeral]:
+        if keys := [use.claim_key_for_pod(pod.key) for use in uses if use.ephemeral]:
             self._claims_of[pod.key] = keys
         return keys
 

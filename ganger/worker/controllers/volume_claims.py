@@ -6,7 +6,7 @@ Source: Kubernetes 1.37, persistentvolume (syncClaim) and pvcprotection.
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from ganger.domain.admission.claims.volume_claims import default_storage_class
+from ganger.domain.admission.claims.volume_claims import default_storage_class_name
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM
 from ganger.domain.log import events as ev
 from ganger.domain.state.state import State
@@ -16,12 +16,17 @@ from ganger.domain.volumes.facts import (
     Json,
     VolumeClaimFacts,
     VolumeFacts,
-    volume_facts,
+    parse_persistent_volume,
     with_annotation,
     with_claim_ref,
 )
 from ganger.domain.volumes.objects import VolumeObjects
-from ganger.domain.volumes.supply import VolumeFlaw, available_volumes, prebound_volume, volume_mismatch
+from ganger.domain.volumes.supply import (
+    VolumeMismatch,
+    available_volumes,
+    find_volume_mismatch,
+    prebound_volume,
+)
 from ganger.worker.batch import Batch
 from ganger.worker.controllers.controller import Controller, existing_manifest
 
@@ -100,9 +105,9 @@ class VolumeClaimController(Controller):
         for candidate in _candidate_volumes(objects, claim):
             volume = existing_manifest(batch, PERSISTENT_VOLUME, candidate.name)
             # An earlier claim of this batch may have taken it, which the State does not show.
-            if not volume["spec"].get("claimRef") or volume_facts(candidate.name, volume).refers_to_claim(
-                claim
-            ):
+            if not volume["spec"].get("claimRef") or parse_persistent_volume(
+                candidate.name, volume
+            ).refers_to_claim(claim):
                 if not (candidate.claim_uid and candidate.phase == "Bound"):
                     bound = with_phase(with_claim_ref(volume, claim), "Bound")
                     batch.overwrite(PERSISTENT_VOLUME, candidate.name, bound)
@@ -112,7 +117,7 @@ class VolumeClaimController(Controller):
             self._searching[claim.key] = None
         spec = manifest.get("spec") or {}
         has_no_class = spec.get("storageClassName") is None and not claim.request.storage_class
-        if has_no_class and claim.volume is None and (name := default_storage_class(batch)):
+        if has_no_class and claim.volume is None and (name := default_storage_class_name(batch)):
             manifest = {**manifest, "spec": {**spec, "storageClassName": name}}
         return with_phase(manifest, "Lost" if claim.bind_completed else "Pending")
 
@@ -134,7 +139,11 @@ def _candidate_volumes(objects: VolumeObjects, claim: VolumeClaimFacts) -> list[
         if named is None:
             return []
         agreed = claim.bind_completed or named.refers_to_claim(claim)
-        return [named] if agreed or volume_mismatch(named, claim.request) in (None, VolumeFlaw.LABELS) else []
+        return (
+            [named]
+            if agreed or find_volume_mismatch(named, claim.request) in (None, VolumeMismatch.LABELS)
+            else []
+        )
     if (own := prebound_volume(objects, claim)) is not None:
         return [own]
     if objects.has_delayed_binding(claim):

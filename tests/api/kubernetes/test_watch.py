@@ -15,7 +15,7 @@ from ganger.api.kubernetes.resource import Resource, stored_resources
 from ganger.api.kubernetes.watch_stream import Broadcast, Watch, watch_event_lines
 from ganger.api.log_stream import Tail
 from ganger.domain.kube.kinds import KINDS, POD
-from ganger.domain.log.upcasters import draft_event
+from ganger.domain.log.upcasters import encode_event_for_append
 from ganger.domain.state.conditions import with_current_condition
 from ganger.domain.state.state import State
 from ganger.history.changes import ChangeReader, ObjectVersions
@@ -434,7 +434,9 @@ def _stored_cluster(store: Store, log: EventLog, memory_cluster: MemoryCluster) 
     for first, after in pairwise(firsts):
         batch = memory_cluster.events[first - 1 : after - 1]
         log.append(
-            [draft_event(event.payload, actor="test") for event in batch], at=batch[0].at, expected=first - 1
+            [encode_event_for_append(event.payload, actor="test") for event in batch],
+            at=batch[0].at,
+            expected=first - 1,
         )
     return Cluster.open(store, log.stream, clock=VirtualClock(memory_cluster.now))
 

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ganger.domain.errors import Refused
-from ganger.domain.kube.quantities import canonical_amount
+from ganger.domain.kube.quantities import canonical_milli_quantity
 from support.objects.worlds import Manifest, Objects, a_class, a_composite, a_group, a_node, a_pod, a_workload
 
 BUDGET: Manifest = {
@@ -133,6 +133,6 @@ def test_admitted_quantities_are_canonical_and_requests_default_to_limits(reques
     except Refused:
         return
     assert taken.get("requests", {}) == {
-        name: canonical_amount(amount) for name, amount in {**limits, **requests}.items()
+        name: canonical_milli_quantity(amount) for name, amount in {**limits, **requests}.items()
     }
-    assert taken["limits"] == {name: canonical_amount(amount) for name, amount in limits.items()}
+    assert taken["limits"] == {name: canonical_milli_quantity(amount) for name, amount in limits.items()}

@@ -23,7 +23,7 @@ from ganger.domain.kube.profile import (
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import encode_line
 from ganger.domain.log.events import SchedulerConfigured
-from ganger.domain.log.upcasters import EVENT_READER, draft_event
+from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
 from ganger.domain.nodes.plugins.registry import FILTER_NAMES
 from ganger.testing.profiles import profiles
 
@@ -353,7 +353,7 @@ def test_configuration_round_trips_through_manifest_and_log_event(config: Schedu
     read = read_configuration(shown)
     assert read.notes == ()
     assert dump_configuration(read.config) == shown
-    line = encode_line(draft_event(read.config, actor="user"), position=1, batch=1, at=0)
+    line = encode_line(encode_event_for_append(read.config, actor="user"), position=1, batch=1, at=0)
     assert EVENT_READER.decode_event("SchedulerConfigured", line).payload == read.config
 
 
@@ -367,7 +367,7 @@ def test_hold_factor_is_parsed_as_an_exact_fraction(factor: str) -> None:
 
 def test_explicit_default_configuration_encodes_as_an_empty_payload() -> None:
     spelt_out = dump_configuration(SchedulerConfigured())
-    assert draft_event(read_configuration(spelt_out).config, actor="user").payload == b"{}"
+    assert encode_event_for_append(read_configuration(spelt_out).config, actor="user").payload == b"{}"
 
 
 def test_event_payload_contains_only_non_default_settings() -> None:
@@ -375,7 +375,7 @@ def test_event_payload_contains_only_non_default_settings() -> None:
         "podMaxBackoffSeconds: 10\nprofiles: [{schedulerName: a, plugins: {filter: {disabled: [{name:"
         " NodeName}]}, score: {enabled: [{name: NodeAffinity, weight: 500}]}}}, {schedulerName: b}]"
     )
-    assert draft_event(config, actor="user").payload == (
+    assert encode_event_for_append(config, actor="user").payload == (
         b'{"profiles":[{"disabledFilters":["NodeName"],"weights":{"nodeAffinity":500}}],'
         b'"schedulerNames":["a","b"]}'
     )

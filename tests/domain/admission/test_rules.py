@@ -17,7 +17,7 @@ from support.objects.worlds import Manifest, Objects, a_class, a_group, a_pod, a
 
 ROWS = (Path(__file__).parent / "faults.yaml").read_text()
 LONG_TEXTS = {
-    "KEY": names.qualified_errors("!")[0],
+    "KEY": names.qualified_name_errors("!")[0],
     "LABEL": names.NOT_A_LABEL,
     "SUBDOMAIN": names.NOT_A_SUBDOMAIN,
     "VALUE": names.NOT_A_VALUE,
@@ -159,7 +159,7 @@ def test_valid_edge_case_manifests_are_admitted(manifest: Manifest) -> None:
     ],
 )
 def test_invalid_qualified_names_get_the_kubernetes_error_message(name: str, complaint: str) -> None:
-    assert names.qualified_errors(name)[0].startswith(complaint)
+    assert names.qualified_name_errors(name)[0].startswith(complaint)
 
 
 def test_refusal_lists_at_most_1000_field_errors() -> None:

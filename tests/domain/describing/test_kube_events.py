@@ -18,7 +18,7 @@ from ganger.domain.describing.kube_events import (
     Preemptor,
     RegardedPod,
     WholeClusterView,
-    occurrences_of_event,
+    kube_events_caused_by,
     truncate_note,
 )
 from ganger.domain.kube.times import SECOND
@@ -47,16 +47,16 @@ class DerivedEvents:
         for event in self._cluster.events:
             if isinstance(event.payload, ev.PodEvicted):
                 self._preemptors[event.position] = world.preemptor(event.payload, event.position)
-            for occurrence in occurrences_of_event(event, world):
-                recorder.record(occurrence)
+            for occurrence in kube_events_caused_by(event, world):
+                recorder.add_occurrence(occurrence)
             fold(state, (event,))
         return recorder.events
 
     def of_one(self, key: str) -> list[KubeEvent]:
         recorder, one = EventAggregator(), OnePodView(key, self._attempt, lambda _, at: self._preemptors[at])
         for event in self._about(key):
-            for occurrence in occurrences_of_event(event, one):
-                recorder.record(occurrence)
+            for occurrence in kube_events_caused_by(event, one):
+                recorder.add_occurrence(occurrence)
             one.apply_event(event)
         return recorder.events
 
@@ -210,15 +210,15 @@ def test_events_are_the_same_when_reading_starts_at_a_later_full_hour(
     begin = HOUR * data.draw(st.integers(0, 3))
     whole, part = EventAggregator(), EventAggregator()
     for at in times:
-        whole.record(_occurrence(at))
+        whole.add_occurrence(_occurrence(at))
         if at >= begin:
-            part.record(_occurrence(at))
+            part.add_occurrence(_occurrence(at))
     assert [event for event in whole.events if event.first.at >= begin] == part.events
 
 
 def test_event_name_is_the_pod_name_plus_a_hexadecimal_suffix() -> None:
     recorder = EventAggregator()
-    recorder.record(_occurrence(811))
+    recorder.add_occurrence(_occurrence(811))
     (event,) = recorder.events
     assert (event.namespace, event.name) == ("default", "a.000000000000032b")
 

@@ -5,7 +5,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from ganger.domain.describing.changed_fields import changed_fields
+from ganger.domain.describing.changed_fields import describe_changed_fields
 from ganger.domain.describing.event_summaries import summarize_event
 from ganger.domain.kube.kinds import CLAIM_KINDS
 from ganger.domain.log import events as ev
@@ -356,7 +356,7 @@ def test_changed_fields_lists_added_changed_and_removed_paths() -> None:
     before = pod("a", schedulingGates=[{"name": "quota"}], priority=1)
     after = pod("a", priority=2, nodeName="n1")
     after["metadata"]["resourceVersion"] = "7"
-    changed = list(changed_fields(raw(before), raw(after)))
+    changed = list(describe_changed_fields(raw(before), raw(after)))
     assert changed == ["spec.nodeName added", "spec.priority changed", "spec.schedulingGates removed"]
 
 

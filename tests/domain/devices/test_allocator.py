@@ -8,8 +8,8 @@ import pytest
 
 from ganger.domain.devices import obstacles as ob
 from ganger.domain.devices.allocations import dump_allocation, parse_allocation
-from ganger.domain.devices.allocator import DeviceSearch, Unallocatable, diagnose_allocation
-from ganger.domain.devices.picks import allocation_for, share_consumption
+from ganger.domain.devices.allocator import DeviceSearch, Unallocatable, find_why_unallocatable
+from ganger.domain.devices.picks import build_claim_allocation, capacity_consumed_by_share
 from ganger.domain.devices.resource_claims import ConstraintFacts, RequestFacts, ResourceClaimFacts
 from ganger.domain.devices.resource_slices import PublishedDevice
 from ganger.domain.kube.taints import Taint
@@ -221,7 +221,7 @@ def test_allocator_picks_the_expected_devices_in_each_edge_case(
 def test_capacity_request_is_defaulted_or_rounded_up_by_request_policy(
     policy: Manifest, requested: str | None, expected: str | None
 ) -> None:
-    assert share_consumption({"value": "40Gi", "requestPolicy": policy}, requested) == expected
+    assert capacity_consumed_by_share({"value": "40Gi", "requestPolicy": policy}, requested) == expected
 
 
 @pytest.mark.parametrize(
@@ -239,7 +239,7 @@ def test_allocation_node_selector_follows_where_devices_are_available(
     objects = device_objects(
         pool([device("d0", **fields), device("d1")], **reach), claim("c", request(count=2))
     )
-    allocation = allocation_for("default/c", search(objects).run() or (), "n1")
+    allocation = build_claim_allocation("default/c", search(objects).run() or (), "n1")
     assert len(allocation.devices) == 2
     assert dump_allocation(allocation).get("nodeSelector") == expected
     assert parse_allocation(dump_allocation(allocation)) == allocation
@@ -269,7 +269,7 @@ def test_device_object_changes_affect_the_search_but_not_an_earlier_copy() -> No
 class FullSearch(DeviceSearch):
     """Tries every combination, as Kubernetes does."""
 
-    def _equivalence_key(self, device: PublishedDevice) -> Hashable:
+    def _interchangeable_device_key(self, device: PublishedDevice) -> Hashable:
         return device
 
     def _has_too_few_devices(
@@ -310,7 +310,7 @@ def _random_problem(draw: Random) -> list[Manifest]:
 
 def _why(*manifests: Manifest) -> Unallocatable | None:
     objects = device_objects(*manifests)
-    return diagnose_allocation(objects, objects.usage, [objects.claims["default/c"]], N1)
+    return find_why_unallocatable(objects, objects.usage, [objects.claims["default/c"]], N1)
 
 
 OBSTACLES: list[tuple[list[Manifest], ob.DeviceObstacle]] = [

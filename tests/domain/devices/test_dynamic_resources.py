@@ -136,7 +136,7 @@ def test_binding_waits_for_device_conditions_and_fails_on_failure_ones() -> None
         held["status"]["devices"] = [
             {"driver": DRIVER, "pool": "n1", "device": "d0", "conditions": conditions}
         ]
-        return PLUGIN.waits_for(pod("p", "c"), N1, cluster(held))
+        return PLUGIN.describe_prebind_wait(pod("p", "c"), N1, cluster(held))
 
     assert waits_for("Ready", "False") == f"the binding condition Ready of device {DRIVER}/n1/d0"
     assert waits_for("Ready", "True") is None
@@ -175,4 +175,4 @@ def test_newest_device_class_serves_an_extended_resource() -> None:
         {"name": name, "creationTimestamp": f"{year}-01-01T00:00:00Z"} for name, year in years.items()
     )
     objects = device_objects(*({**SERVING, "metadata": one} for one in metadata))
-    assert objects.class_for_resource(GPU) is objects.classes["b"]
+    assert objects.class_for_extended_resource(GPU) is objects.classes["b"]

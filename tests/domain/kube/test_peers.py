@@ -10,7 +10,7 @@ from ganger.domain.kube.pod_affinity import (
     PodTerm,
     WeightedPodTerm,
     counts_for_spread,
-    peer_of,
+    parse_pod_affinity_view,
     spread_constraints_of,
     term_selects_peer,
 )
@@ -29,7 +29,9 @@ def term(**fields: Any) -> Manifest:
 
 def read(**fields: Any) -> PodTerm:
     """The only required affinity term of a Pod with LABELS in namespace `here`."""
-    peer = peer_of({"affinity": {"podAffinity": {REQUIRED: [term(**fields)]}}}, "here", LABELS)
+    peer = parse_pod_affinity_view(
+        {"affinity": {"podAffinity": {REQUIRED: [term(**fields)]}}}, "here", LABELS
+    )
     assert peer.terms is not None
     (only,) = peer.terms.affinity
     return only
@@ -72,7 +74,7 @@ def test_affinity_term_resolves_namespace_and_label_keys_from_its_pod(
 
 def test_preferred_anti_affinity_gets_a_negative_weight() -> None:
     rules = {PREFERRED: [{"weight": 7, "podAffinityTerm": term()}]}
-    peer = peer_of({"affinity": {"podAffinity": rules, "podAntiAffinity": rules}}, "here", {})
+    peer = parse_pod_affinity_view({"affinity": {"podAffinity": rules, "podAntiAffinity": rules}}, "here", {})
     assert peer.terms is not None
     assert peer.terms.preferred == (WeightedPodTerm(7, read()), WeightedPodTerm(-7, read()))
 

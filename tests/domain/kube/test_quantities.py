@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from ganger.domain.kube.quantities import (
     FORMAT_WRONG,
     SUFFIX_WRONG,
-    canonical_amount,
+    canonical_milli_quantity,
     canonical_quantity,
     parse_quantity,
     to_milli,
@@ -108,7 +108,11 @@ def test_quantities_are_canonicalized_as_by_the_api_server(text: str | int | Dec
 def test_quantities_round_up_to_milli_and_whole_units(
     text: str, in_milli: int, in_whole: int, stored: str
 ) -> None:
-    assert (to_milli(text), to_whole_units(text), canonical_amount(text)) == (in_milli, in_whole, stored)
+    assert (to_milli(text), to_whole_units(text), canonical_milli_quantity(text)) == (
+        in_milli,
+        in_whole,
+        stored,
+    )
 
 
 @pytest.mark.parametrize(
@@ -181,10 +185,10 @@ def test_milli_and_whole_are_ceilings_of_any_quantity(text: str) -> None:
 
 @given(quantities)
 def test_stored_amount_is_rounded_away_from_zero_to_a_thousandth(text: str) -> None:
-    exact, stored = parse_quantity(text), parse_quantity(canonical_amount(text))
+    exact, stored = parse_quantity(text), parse_quantity(canonical_milli_quantity(text))
     assert (stored * 1000).denominator == 1
     assert 0 <= (abs(stored) - abs(exact)) * 1000 < 1
-    assert canonical_amount(canonical_amount(text)) == canonical_amount(text)
+    assert canonical_milli_quantity(canonical_milli_quantity(text)) == canonical_milli_quantity(text)
 
 
 @given(st.text(max_size=12))

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ganger.domain.kube.taints import NO_SCHEDULE, Taint, is_safe_to_tolerate, reports_fault
+from ganger.domain.kube.taints import NO_SCHEDULE, Taint, indicates_broken_node_or_device, is_safe_to_tolerate
 
 FAULTS = """
 nvidia.com/gpu-xid-error=true nvlink.health/link-down gpu.health/memory gpu.nvidia.com/xid=79
@@ -25,9 +25,9 @@ def taint(text):
 
 @pytest.mark.parametrize("text", FAULTS.split())
 def test_health_taints_are_classified_as_faults_not_to_be_tolerated(text):
-    assert (reports_fault(taint(text)), is_safe_to_tolerate(taint(text))) == (True, False)
+    assert (indicates_broken_node_or_device(taint(text)), is_safe_to_tolerate(taint(text))) == (True, False)
 
 
 @pytest.mark.parametrize("text", PURPOSES.split())
 def test_a_taint_that_dedicates_nodes_is_no_fault(text):
-    assert (reports_fault(taint(text)), is_safe_to_tolerate(taint(text))) == (False, True)
+    assert (indicates_broken_node_or_device(taint(text)), is_safe_to_tolerate(taint(text))) == (False, True)

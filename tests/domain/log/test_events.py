@@ -9,7 +9,7 @@ from hypothesis import given
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json, decode_line, encode_line
 from ganger.domain.log.events import PAYLOADS, Event, Fact, ObjectPayload, Payload, kind_of, subjects_of_event
-from ganger.domain.log.upcasters import EVENT_READER, draft_event
+from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
 from support.objects.build import event_for_manifest, group, node, pod
 from support.objects.strategies import logs
 
@@ -36,7 +36,7 @@ def test_payload_fields_are_declared_in_sorted_order_of_json_names(struct: type[
 @given(logs(min_size=10))
 def test_event_payloads_encode_as_canonical_json_and_round_trip(log: list[Event]) -> None:
     for event in log:
-        written = draft_event(event.payload, actor="test", cause=3)
+        written = encode_event_for_append(event.payload, actor="test", cause=3)
         assert written.payload == canonical_json(msgspec.json.decode(written.payload))
         line = encode_line(written, position=event.position, batch=event.position, at=event.at)
         assert line == canonical_json(msgspec.json.decode(line))
@@ -115,7 +115,8 @@ def test_object_event_kind_and_subject_follow_from_its_type_name(payload: type[F
 
 
 def test_payload_encoding_omits_fields_at_their_default() -> None:
-    assert draft_event(ev.SchedulerConfigured(), actor="user").payload == b"{}"
+    assert encode_event_for_append(ev.SchedulerConfigured(), actor="user").payload == b"{}"
     assert (
-        draft_event(ev.SchedulerConfigured(retry="byClock"), actor="user").payload == b'{"retry":"byClock"}'
+        encode_event_for_append(ev.SchedulerConfigured(retry="byClock"), actor="user").payload
+        == b'{"retry":"byClock"}'
     )

@@ -9,7 +9,7 @@ from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.profile import DEFAULT_PROFILE
 from ganger.domain.log.envelope import Draft, canonical_json, encode_line
 from ganger.domain.log.events import PAYLOADS, VERSIONS, Event, Fact, GroupAttempted, SchedulerConfigured
-from ganger.domain.log.upcasters import EVENT_READER, UPCASTERS, EventReader, draft_event
+from ganger.domain.log.upcasters import EVENT_READER, UPCASTERS, EventReader, encode_event_for_append
 from support.objects.build import event_for_manifest, node
 from support.objects.strategies import logs
 
@@ -170,7 +170,7 @@ def as_version_1(attempt: GroupAttempted) -> dict:
 
 
 def test_event_of_the_current_schema_version_is_read_unchanged() -> None:
-    written = draft_event(event_for_manifest(node("n")), actor="test")
+    written = encode_event_for_append(event_for_manifest(node("n")), actor="test")
     assert written.version == VERSIONS["NodeAdded"]
     event = EVENT_READER.decode_event("NodeAdded", encode_line(written, position=1, batch=1, at=0))
     assert event.payload == event_for_manifest(node("n"))

@@ -19,7 +19,7 @@ from ganger.domain.admission.configuration.read import read_configuration
 from ganger.domain.admission.configuration.write import dump_configuration
 from ganger.domain.errors import Invalid, PluginError
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.kube.pod_affinity import peer_of
+from ganger.domain.kube.pod_affinity import parse_pod_affinity_view
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import AddedScore, Profile
 from ganger.domain.log.events import SchedulerConfigured
@@ -205,7 +205,7 @@ def test_batch_placement_with_a_custom_score_equals_one_by_one_placement(
 ) -> None:
     """The fast ways of placing count a score of another package as the plain loop does."""
     profile = Profile(added_scores=(AddedScore("PreferZone", weight),))
-    shape = replace(cluster.shape, peer=peer_of(cluster.pod["spec"], "default", {}))
+    shape = replace(cluster.shape, peer=parse_pod_affinity_view(cluster.pod["spec"], "default", {}))
     plain, fast = cluster.table().usage_for_cycle(profile), cluster.table().usage_for_cycle(profile)
     assert place_pods(fast, shape, count) == place_one_by_one(plain, shape, count)
 

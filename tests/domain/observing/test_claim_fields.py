@@ -42,7 +42,9 @@ def test_observed_dump_preserves_volume_and_device_state_but_no_secret(tmp_path:
         if kind in VOLUME_KIND_NAMES:
             assert ours.volumes.get(kind, key) == theirs.volumes.get(kind, key)
     assert (ours.devices.claims, ours.devices.classes) == (theirs.devices.claims, theirs.devices.classes)
-    assert ours.claimant(ours.pods["default/acme-pod"]) == theirs.claimant(theirs.pods["default/acme-pod"])
+    assert ours.claimant_of(ours.pods["default/acme-pod"]) == theirs.claimant_of(
+        theirs.pods["default/acme-pod"]
+    )
 
 
 @pytest.mark.parametrize("owner", [example("Pod"), group("g", 1, namespace="a")], ids=["Pod", "PodGroup"])

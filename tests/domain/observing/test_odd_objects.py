@@ -41,7 +41,7 @@ def _event(namespace: str, about: str, uid: str = "u", **fields: str) -> Manifes
 def test_the_requests_of_a_container_are_parsed_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(stored_manifests, "parse_amounts", parse := Mock(wraps=parse_amounts))
     requests = {f"example.com/r{number}": "1" for number in range(50)}
-    spec = stored_manifests.read_template(
+    spec = stored_manifests.parse_pod_template_spec(
         canonical_json({"containers": [{"resources": {"requests": requests}}]})
     )
     assert (len(spec.extended), parse.call_count) == (50, 1)

@@ -15,7 +15,7 @@ from ganger.domain.kube.kinds import CLAIM_KINDS, KINDS, POD
 from ganger.domain.log.events import Keep, NotUnderstood
 from ganger.domain.observing.observer import Observation
 from ganger.domain.workloads.gang_systems.registry import ADAPTERS
-from ganger.domain.workloads.trimming.trimmed_objects import decode_whole
+from ganger.domain.workloads.trimming.trimmed_objects import decode_without_nulls
 from ganger.store import tables
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog
@@ -94,7 +94,7 @@ def _observations() -> list[Observation]:
     assert {(kind.group, kind.name) for kind in KINDS} <= by_kind.keys()
     assert all(adapter.kinds & by_kind.keys() for adapter in ADAPTERS if adapter.kinds)
     bodies = [
-        *map(decode_whole, by_kind.values()),
+        *map(decode_without_nulls, by_kind.values()),
         listed_pod("a/type", {"priority": "x"}),
         listed_pod("a/value", {"overhead": {"cpu": "x"}}),
     ]

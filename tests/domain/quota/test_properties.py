@@ -8,7 +8,7 @@ from msgspec import structs
 
 from ganger.domain.quota.admission import AdmissionPredictor, predict_admission
 from ganger.domain.quota.backlog import QueueBacklog
-from ganger.domain.quota.bids import compute_bid
+from ganger.domain.quota.bids import compute_flavors_and_victims
 from ganger.domain.quota.cycles import run_until_settled
 from ganger.domain.quota.draft import QuotaDraft
 from ganger.domain.quota.objects import Cohort, PairQuota
@@ -150,7 +150,9 @@ def test_queue_backlog_never_skips_workload_that_could_get_quota(drawn):
         for one in before.cluster_queues.values():
             backlog = QueueBacklog(draft.tree, one)
             backlog.add(whole)
-            assert backlog.head(lowest) is whole or not compute_bid(draft, whole, one).succeeds
+            assert (
+                backlog.head(lowest) is whole or not compute_flavors_and_victims(draft, whole, one).succeeds
+            )
 
 
 @given(trees(), st.randoms(use_true_random=True))

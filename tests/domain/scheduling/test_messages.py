@@ -1,6 +1,6 @@
 import pytest
 
-from ganger.domain.kube.messages import fit_error_text
+from ganger.domain.kube.messages import no_nodes_available_text
 
 UNTOLERATED = "node(s) had untolerated taint(s)"
 CORDONED = "node(s) were unschedulable"
@@ -72,4 +72,4 @@ CORDONED = "node(s) were unschedulable"
 def test_fit_error_formats_reason_counts_like_kube_scheduler(
     total: int, counts: dict[str, int], prefilter: str | None, text: str
 ) -> None:
-    assert fit_error_text(total, counts, prefilter) == text
+    assert no_nodes_available_text(total, counts, prefilter) == text

@@ -16,7 +16,7 @@ from ganger.domain.scheduling import group_tree as tree
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.placements import RunningMember, UndeterminedDomain, candidate_domains
-from ganger.domain.scheduling.survey_domains import can_fill_domains, can_survey
+from ganger.domain.scheduling.survey_domains import can_predict_by_counting, can_try_all_domains_at_once
 from ganger.domain.state.objects import Pod
 from support.objects.build import Manifest, MemoryLog, composite, node, pod
 from support.objects.trees import (
@@ -114,11 +114,11 @@ def test_node_usage_of_a_domain_is_isolated_from_its_parent_usage() -> None:
     assert (inside.names, inside.free(cpu).tolist()) == (["n2", "n3"], [3000, 3000])
     inside.assume(0, shape)
     assert inside.free(cpu).tolist() == [2000, 3000]
-    assert inside.port_conflicts(shape).tolist() == [True, False]
+    assert inside.nodes_with_port_conflict(shape).tolist() == [True, False]
     assert (outer.used == before).all()
-    assert not outer.port_conflicts(shape).any()
+    assert not outer.nodes_with_port_conflict(shape).any()
     outer.assume(outer.columns.row["n3"], shape)
-    assert inside.port_conflicts(shape).tolist() == [True, False]
+    assert inside.nodes_with_port_conflict(shape).tolist() == [True, False]
     assert inside.columns.resources == outer.columns.resources
 
 
@@ -358,10 +358,10 @@ def test_can_survey_needs_identical_pods_without_ports_or_nested_topology(
     asked: list[bool] = []
 
     def watched(branch: GroupToTry) -> bool:
-        asked.append(can_survey(branch))
+        asked.append(can_predict_by_counting(branch))
         return asked[-1]
 
-    monkeypatch.setattr(tree, "can_survey", watched)
+    monkeypatch.setattr(tree, "can_predict_by_counting", watched)
     nodes = [node(name, labels={"rack": name, "zone": name}) for name in ("n1", "n2")]
     story = MemoryLog(*nodes, *objects).decide()
     assert asked[0] is expected
@@ -396,10 +396,10 @@ def test_can_fill_domains_allows_mixed_pods_but_no_soft_taints_or_trees(
     asked: list[bool] = []
 
     def watched(branch: GroupToTry, usage: NodeUsage) -> bool:
-        asked.append(can_fill_domains(branch, usage))
+        asked.append(can_try_all_domains_at_once(branch, usage))
         return asked[-1]
 
-    monkeypatch.setattr(tree, "can_fill_domains", watched)
+    monkeypatch.setattr(tree, "can_try_all_domains_at_once", watched)
     named = [node(name, labels={"rack": name}, **nodes) for name in ("n1", "n2")]
     story = MemoryLog(*named, *objects).decide()
     assert asked[0] is expected
@@ -411,15 +411,15 @@ def test_can_fill_domains_is_false_once_a_node_has_the_pod_image() -> None:
     bare, loaded = node("n1", labels={"rack": "r1"}), node("n2", labels={"rack": "r2"})
     loaded["status"]["images"] = [image]
     story = MemoryLog(bare, *group_with_pods("g", 1, [1, 2], **rack()))
-    assert can_fill_domains(branch_of(story), story.state.nodes.usage_for_cycle())
+    assert can_try_all_domains_at_once(branch_of(story), story.state.nodes.usage_for_cycle())
     story.add(loaded)
-    assert not can_fill_domains(branch_of(story), story.state.nodes.usage_for_cycle())
+    assert not can_try_all_domains_at_once(branch_of(story), story.state.nodes.usage_for_cycle())
 
 
 def test_can_fill_domains_is_false_if_a_member_has_nominated_node() -> None:
     story = MemoryLog(node("n1", labels={"rack": "r1"}), *group_with_pods("g", 1, [1, 2], **rack()))
     nominate(story, "g-0", "n1")
-    assert not can_fill_domains(branch_of(story), story.state.nodes.usage_for_cycle())
+    assert not can_try_all_domains_at_once(branch_of(story), story.state.nodes.usage_for_cycle())
 
 
 def branch_of(story: MemoryLog) -> GroupToTry:

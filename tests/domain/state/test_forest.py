@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 
 from ganger.domain.log import events as ev
-from ganger.domain.state.group_forest import MAX_TREE_LEVELS, Chain, Flaw, Tree
+from ganger.domain.state.group_forest import MAX_TREE_LEVELS, ParentChain, ParentChainFlaw, Tree
 from ganger.domain.state.objects import Group, PodStage
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.reducer import fold
@@ -93,7 +93,7 @@ def test_incremental_ancestors_and_quorums_match_naive_computation(steps: list[F
         chain = state.chain_to_root(leaf)
         assert [each.subject for each in chain.groups] == way
         assert chain.missing == (None if end in (None, "ring", "deep") else end)
-        assert state.forest.entity_name(leaf) == plain_name(state, leaf)
+        assert state.forest.root_entity_name(leaf) == plain_name(state, leaf)
     for each in all_groups(state):
         assert state.forest.has_quorum(each) is plain_ready(state, each), each.subject
 
@@ -110,10 +110,11 @@ def test_pending_pods_are_queued_as_one_entity_per_root_group(steps: list[Forest
             assert each.group is not None
             waiting.setdefault(plain_name(state, each.group), []).append(each.key)
     assert waiting == {
-        name: [each.key for each in state.pending_of(entity)] for name, entity in state.queue.entities.items()
+        name: [each.key for each in state.pending_pods_of(entity)]
+        for name, entity in state.queue.entities.items()
     }
     for name, pods in waiting.items():
-        together, entity = state.waiting_pods(name), state.queue.entities[name]
+        together, entity = state.pending_record_of(name), state.queue.entities[name]
         assert list(together.gated) == [key for key in pods if state.pods[key].spec.gates]
         assert together.terminating == 0
         assert entity.arrival == state.pods[pods[0]].arrival
@@ -138,7 +139,7 @@ def test_group_trees_and_quorums_survive_snapshot_round_trip(steps: list[ForestS
     for each in all_groups(again):
         assert again.forest.has_quorum(each) is story.state.forest.has_quorum(each)
     for name in again.queue.entities:
-        assert again.waiting_pods(name) == story.state.waiting_pods(name)
+        assert again.pending_record_of(name) == story.state.pending_record_of(name)
     for number, step in enumerate(steps[:10]):  # and both go on alike
         take_step(story, step, f"again-{number}")
         fold(again, story.events[again.position :])
@@ -173,12 +174,14 @@ def test_parent_cycle_of_composites_does_not_sustain_its_own_quorum(length: int)
 @pytest.mark.parametrize(
     ("objects", "groups", "flaw", "missing", "name"),
     [
-        pytest.param([], (), Flaw.MISSING, "PodGroup/default/g", "PodGroup/default/g", id="no group"),
+        pytest.param(
+            [], (), ParentChainFlaw.MISSING, "PodGroup/default/g", "PodGroup/default/g", id="no group"
+        ),
         pytest.param([group("g")], ("g",), None, None, "PodGroup/default/g", id="a tree of one"),
         pytest.param(
             [group("g", **under("c"))],
             ("g",),
-            Flaw.MISSING,
+            ParentChainFlaw.MISSING,
             "CompositePodGroup/default/c",
             "CompositePodGroup/default/c",
             id="no parent",
@@ -194,7 +197,7 @@ def test_parent_cycle_of_composites_does_not_sustain_its_own_quorum(length: int)
         pytest.param(
             [composite("c", namespace="other"), group("g", **under("c"))],
             ("g",),
-            Flaw.MISSING,
+            ParentChainFlaw.MISSING,
             "CompositePodGroup/default/c",
             "CompositePodGroup/default/c",
             id="a parent of that name in another namespace",
@@ -202,7 +205,7 @@ def test_parent_cycle_of_composites_does_not_sustain_its_own_quorum(length: int)
         pytest.param(
             [group("c"), group("g", **under("c"))],
             ("g",),
-            Flaw.MISSING,
+            ParentChainFlaw.MISSING,
             "CompositePodGroup/default/c",
             "CompositePodGroup/default/c",
             id="a PodGroup of that name is no parent",
@@ -218,7 +221,7 @@ def test_parent_cycle_of_composites_does_not_sustain_its_own_quorum(length: int)
         pytest.param(
             [composite("c", **under("d")), group("g", **under("c"))],
             ("g", "c"),
-            Flaw.MISSING,
+            ParentChainFlaw.MISSING,
             "CompositePodGroup/default/d",
             "CompositePodGroup/default/d",
             id="no grandparent",
@@ -226,7 +229,7 @@ def test_parent_cycle_of_composites_does_not_sustain_its_own_quorum(length: int)
         pytest.param(
             [composite("c", **under("c")), group("g", **under("c"))],
             ("g", "c"),
-            Flaw.RING,
+            ParentChainFlaw.RING,
             None,
             "PodGroup/default/g",
             id="its own parent",
@@ -234,7 +237,7 @@ def test_parent_cycle_of_composites_does_not_sustain_its_own_quorum(length: int)
         pytest.param(
             [composite("c", **under("d")), composite("d", **under("c")), group("g", **under("c"))],
             ("g", "c", "d"),
-            Flaw.RING,
+            ParentChainFlaw.RING,
             None,
             "PodGroup/default/g",
             id="a ring",
@@ -250,7 +253,7 @@ def test_parent_cycle_of_composites_does_not_sustain_its_own_quorum(length: int)
         pytest.param(
             group_chain(MAX_TREE_LEVELS),
             ("g", *(f"l{level}" for level in range(MAX_TREE_LEVELS, 0, -1))),
-            Flaw.DEPTH,
+            ParentChainFlaw.DEPTH,
             None,
             "PodGroup/default/g",
             id="one level more",
@@ -258,11 +261,11 @@ def test_parent_cycle_of_composites_does_not_sustain_its_own_quorum(length: int)
     ],
 )
 def test_root_of_lists_ancestors_and_flags_missing_cyclic_or_deep_chain(
-    objects: list[dict], groups: tuple[str, ...], flaw: Flaw | None, missing: str | None, name: str
+    objects: list[dict], groups: tuple[str, ...], flaw: ParentChainFlaw | None, missing: str | None, name: str
 ) -> None:
     state = MemoryLog(*objects, pod("p", group="g")).state
     chain = state.chain_to_root("default/g")
-    found = Chain(chain.groups, flaw, missing)
+    found = ParentChain(chain.groups, flaw, missing)
     assert chain == found
     assert tuple(each.name for each in chain.groups) == groups
     assert (chain.root is None) is (flaw is not None)

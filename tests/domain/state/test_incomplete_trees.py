@@ -167,10 +167,11 @@ def test_next_incomplete_report_returns_when_next_condition_is_due() -> None:
         MemoryLog(pod("p", group="g")).wait(10).add(pod("q", group="h"), pod("r", gates=["a/b"], group="i"))
     )
     queue = story.state.queue
-    assert queue.next_incomplete_report(VIRTUAL_START_US) == VIRTUAL_START_US + SILENCE
-    assert queue.next_incomplete_report(VIRTUAL_START_US + SILENCE - 1) == VIRTUAL_START_US + SILENCE
+    assert queue.next_incomplete_report_time(VIRTUAL_START_US) == VIRTUAL_START_US + SILENCE
+    assert queue.next_incomplete_report_time(VIRTUAL_START_US + SILENCE - 1) == VIRTUAL_START_US + SILENCE
     assert (
-        queue.next_incomplete_report(VIRTUAL_START_US + SILENCE) == VIRTUAL_START_US + SILENCE + 10 * SECOND
+        queue.next_incomplete_report_time(VIRTUAL_START_US + SILENCE)
+        == VIRTUAL_START_US + SILENCE + 10 * SECOND
     )
     story.add(group("h", 1))
-    assert queue.next_incomplete_report(VIRTUAL_START_US + SILENCE) is None
+    assert queue.next_incomplete_report_time(VIRTUAL_START_US + SILENCE) is None

@@ -412,7 +412,7 @@ def test_indexed_first_due_matches_linear_search_at_any_time(
     queue = cluster.state.queue
     for second in seconds:  # in any order: a replay may look back
         now = cluster.now + second * SECOND
-        assert queue.first_due(now) is queue._first_due_by_search(now)
+        assert queue.next_entity_to_try(now) is queue._next_entity_by_search(now)
 
 
 @given(default_clusters(min_size=8))
@@ -420,12 +420,12 @@ def test_next_due_is_earliest_time_at_which_an_entity_can_be_attempted(cluster: 
     queue = copy_state(cluster.state).queue
     due = queue.next_due_time()
     if due is None:
-        assert queue._first_due_by_search(cluster.now + 10**9 * SECOND) is None
+        assert queue._next_entity_by_search(cluster.now + 10**9 * SECOND) is None
     elif due > cluster.now:
-        assert queue._first_due_by_search(due - 1) is None
-        assert queue._first_due_by_search(due) is not None
+        assert queue._next_entity_by_search(due - 1) is None
+        assert queue._next_entity_by_search(due) is not None
     else:
-        assert queue._first_due_by_search(cluster.now) is not None
+        assert queue._next_entity_by_search(cluster.now) is not None
 
 
 @given(default_clusters(min_size=8), st.integers(0, 100))
@@ -442,7 +442,7 @@ def test_in_order_lists_all_entities_by_lane_in_scheduling_order(
         elif lane is next_lane:
             assert one.sort_key() < other.sort_key()
     if listed and listed[0][0] is Lane.ACTIVE:
-        assert cluster.state.queue.first_due(now) is listed[0][1]
+        assert cluster.state.queue.next_entity_to_try(now) is listed[0][1]
 
 
 def test_change_wakes_entities_subscribed_to_its_kind_or_a_broader_one() -> None:
@@ -469,7 +469,7 @@ def test_stale_heap_entries_do_not_accumulate_on_repeated_put() -> None:
         last.priority += 3
         queue.put(last)
         if turn % 100 == 0:
-            assert queue.first_due(0) is max(others, key=lambda one: one.priority)
+            assert queue.next_entity_to_try(0) is max(others, key=lambda one: one.priority)
     entries = queue._ready
     assert len(entries) < 100
-    assert queue.first_due(0) is max(others, key=lambda one: one.priority)
+    assert queue.next_entity_to_try(0) is max(others, key=lambda one: one.priority)

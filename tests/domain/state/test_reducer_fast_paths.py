@@ -33,7 +33,7 @@ def without_fast_paths() -> Iterator[None]:
     with (
         patch.object(State, "bind", bind),
         patch.object(State, "_stays_without_parent", lambda *_: False),
-        patch.object(reducer, "_is_status_report", lambda *_: False),
+        patch.object(reducer, "_is_status_only_update", lambda *_: False),
     ):
         yield
 
@@ -50,7 +50,7 @@ def observable(state: State, now: int) -> tuple[object, ...]:
             for key, members in state.members.items()
         },
         {key: (members.bound, members.foreign) for key, members in state.members.items()},
-        {name: state.waiting_pods(name) for name, entity in queue.entities.items() if not entity.is_pod},
+        {name: state.pending_record_of(name) for name, entity in queue.entities.items() if not entity.is_pod},
         (
             state.bound_priorities,
             state.group_priorities,
@@ -60,7 +60,7 @@ def observable(state: State, now: int) -> tuple[object, ...]:
         ),
         [(state.forest.has_quorum(group), state.forest.count_ready_children(group.key)) for group in every],
         [state.nodes.pods(node) for node in nodes],
-        set(state.nodes.pods_on_nodes.peers()),
+        set(state.nodes.pods_on_nodes.distinct_pod_peers()),
         set(queue.wake_conditions()),
         queue_view(state, now),
     )
@@ -70,7 +70,7 @@ def queue_view(state: State, now: int) -> tuple[object, ...]:
     queue = state.queue
     moments = (now, now + SECOND, now + 400 * SECOND)
     lanes = [[(lane, entity.name) for lane, entity in queue.entities_by_lane(moment)] for moment in moments]
-    return queue.first_due(now), queue.next_due_time(), queue.next_incomplete_report(now), lanes
+    return queue.next_entity_to_try(now), queue.next_due_time(), queue.next_incomplete_report_time(now), lanes
 
 
 def change_externally(cluster: MemoryCluster, random: Random) -> None:

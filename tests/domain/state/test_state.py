@@ -72,9 +72,11 @@ def test_state_restored_from_snapshot_has_same_derived_indexes(cluster: MemoryCl
         assert getattr(restored, counted) == getattr(folded, counted), counted
     for name in {each.node for each in folded.pods.values() if each.node is not None}:
         assert restored.nodes.pods(name) == folded.nodes.pods(name)
-    assert set(restored.nodes.pods_on_nodes.peers()) == set(folded.nodes.pods_on_nodes.peers())
+    assert set(restored.nodes.pods_on_nodes.distinct_pod_peers()) == set(
+        folded.nodes.pods_on_nodes.distinct_pod_peers()
+    )
     columns = folded.nodes.usage_for_cycle().columns
-    for peer in folded.nodes.pods_on_nodes.peers():
+    for peer in folded.nodes.pods_on_nodes.distinct_pod_peers():
         left, right = (state.nodes.pods_on_nodes.counts_by_row(peer, columns) for state in (restored, folded))
         assert dict(zip(*map(list, left), strict=True)) == dict(zip(*map(list, right), strict=True))
     for each in (*folded.groups.values(), *folded.composites.values()):

@@ -5,7 +5,7 @@ from typing import Any
 
 import msgspec
 
-from ganger.domain.kube.pod_affinity import peer_of
+from ganger.domain.kube.pod_affinity import parse_pod_affinity_view
 from ganger.domain.kube.pod_shape import shape_of
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import Event, PodAdded
@@ -47,7 +47,7 @@ def test_spec_built_from_cached_template_equals_direct_parse_of_pod() -> None:
     for spec, namespace, index in product(_specs("n1"), "ab", "01"):
         found, labels = specs.read(_pod(spec, namespace, index, "n1")), {"index": index, "job": "j"}
         assert found.shape == shape_of(spec, namespace, labels)
-        assert found.peer == peer_of(spec, namespace, labels)
+        assert found.peer == parse_pod_affinity_view(spec, namespace, labels)
 
 
 def test_equal_labels_of_different_pods_are_interned_to_one_object() -> None:

@@ -8,11 +8,18 @@ from hypothesis import strategies as st
 from ganger.domain.kube.node_facts import node_facts
 from ganger.domain.kube.node_selectors import Requirement, SelectorTerm
 from ganger.domain.nodes.node_columns import NodeColumns
-from ganger.domain.nodes.plugins.claims.volume_binding import nodes_reaching_any
+from ganger.domain.nodes.plugins.claims.volume_binding import nodes_reaching_any_volume
 from ganger.domain.scheduling.nominated_nodes import node_usage_for
-from ganger.domain.volumes.facts import claim_facts
+from ganger.domain.volumes.facts import parse_volume_claim
 from ganger.domain.volumes.supply import DelayedClaim, VolumeOffer, capacity_score
-from ganger.domain.volumes.topology import HOSTNAME, REGION, ZONE, Reach, ReachIndex, node_matches_terms
+from ganger.domain.volumes.topology import (
+    HOSTNAME,
+    REGION,
+    ZONE,
+    NodeAffinityIndex,
+    Reach,
+    node_matches_terms,
+)
 from ganger.testing.manifests import Manifest, node, pod, priority_class
 from support.objects.memory_clusters import MemoryCluster
 from support.objects.volumes import (
@@ -50,13 +57,14 @@ def nodes_of(*manifests: Manifest) -> dict[str, str | None]:
 @given(st.lists(st.none() | st.lists(terms, max_size=2).map(tuple), max_size=4))
 def test_volume_node_affinity_index_matches_check_of_each_affinity(affinities: list[Reach]) -> None:
     columns = NodeColumns(map(node_facts, [host("a1"), host("a2"), host("b1"), node("bare")]))
-    index = ReachIndex((affinity, number) for number, affinity in enumerate(affinities))
-    for facts, reached in zip(columns.facts, nodes_reaching_any(affinities, columns), strict=True):
+    index = NodeAffinityIndex((affinity, number) for number, affinity in enumerate(affinities))
+    for facts, reached in zip(columns.facts, nodes_reaching_any_volume(affinities, columns), strict=True):
         expected = [
             number for number, each in enumerate(affinities) if node_matches_terms(each, facts.labels)
         ]
         assert (
-            sorted(number for found in index.reachable_groups(facts.labels) for number in found) == expected
+            sorted(number for found in index.item_groups_for_node(facts.labels) for number in found)
+            == expected
         )
         assert reached == bool(expected)
 
@@ -139,7 +147,7 @@ def test_pods_with_conflicting_inline_disks_cannot_share_a_node(
 def test_capacity_score_averages_volume_utilization_per_storage_class(
     classes: str, sources: list[tuple[str | None, int]], expected: int
 ) -> None:
-    claims = [DelayedClaim(claim_facts("default/x", claim("x", name)).request) for name in classes]
+    claims = [DelayedClaim(parse_volume_claim("default/x", claim("x", name)).request) for name in classes]
     assert capacity_score(claims, [VolumeOffer(name, size * 2**30) for name, size in sources]) == expected
 
 

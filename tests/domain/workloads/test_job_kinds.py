@@ -6,25 +6,25 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ganger.domain.errors import BadRequest
-from ganger.domain.workloads.jobs.readers.declared import DeclaredReader
-from ganger.domain.workloads.own_kinds import read_declarations
+from ganger.domain.workloads.jobs.readers.declared import JobKindReader
 from ganger.domain.workloads.read_kinds.field_selection import pick_declared_fields
+from ganger.domain.workloads.user_job_kinds import parse_job_kinds
 from support.objects.own_kinds import ELASTIC_KIND, SECRET, elastic_job, kind_with, template
 
 ROLE = ELASTIC_KIND["spec"]["roles"][0]
 
 
 def reader_of(document):
-    (declaration,) = read_declarations([(document, "kinds.yaml")])
-    return DeclaredReader(declaration, is_of_user=True)
+    (declaration,) = parse_job_kinds([(document, "kinds.yaml")])
+    return JobKindReader(declaration, is_of_user=True)
 
 
 def facts_of(document, spec, status=()):
     """They must be the same for the job as it is written, and as a log has it."""
     reader, job = reader_of(document), {**elastic_job("wren", 0), "spec": spec, "status": dict(status)}
     written, logged = (
-        reader.facts(job),
-        reader.facts(msgspec.json.decode(pick_declared_fields(reader.declared, job).body)),
+        reader.parse_job(job),
+        reader.parse_job(msgspec.json.decode(pick_declared_fields(reader.declared, job).body)),
     )
     for facts in (written, logged):
         assert facts._replace(roles=()) == written._replace(roles=())
@@ -80,7 +80,7 @@ def test_invalid_job_kind_raises_one_line_error_with_file_field_and_rule(documen
 
 def test_duplicate_job_kind_declaration_is_rejected():
     with pytest.raises(BadRequest, match=r"^b: metadata\.name: .* is declared already"):
-        read_declarations([(ELASTIC_KIND, "a"), (kind_with(suspend=".spec.stop"), "b")])
+        parse_job_kinds([(ELASTIC_KIND, "a"), (kind_with(suspend=".spec.stop"), "b")])
 
 
 def test_roles_come_in_the_declared_order_with_their_names_and_minimum():

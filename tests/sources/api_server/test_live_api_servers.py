@@ -9,7 +9,7 @@ from uuid import UUID
 import pytest
 import yaml
 
-from ganger.domain.kube.messages import fit_error_text
+from ganger.domain.kube.messages import no_nodes_available_text
 from ganger.sources.api_server import lists
 from ganger.sources.api_server.errors import CredentialsFailed
 from ganger.sources.api_server.opening import open_cluster
@@ -124,7 +124,9 @@ def _account(real: RealApiServer, folder: Path, name: str, rules: Any, *, everyw
     )
     real.post(f"{home}/pods", pod("train", gpu=1) | {"metadata": {"name": "train"}})
     refused = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
-    status = {"conditions": [refused | {"message": fit_error_text(2, {"Insufficient nvidia.com/gpu": 2})}]}
+    status = {
+        "conditions": [refused | {"message": no_nodes_available_text(2, {"Insufficient nvidia.com/gpu": 2})}]
+    }
     merge = {"Content-Type": "application/merge-patch+json"}
     real.client.patch(f"{home}/pods/train/status", json={"status": status}, headers=merge).raise_for_status()
     token = real.client.post(f"{home}/serviceaccounts/{name}/token", json={}).json()["status"]["token"]

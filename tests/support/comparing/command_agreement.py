@@ -132,7 +132,7 @@ def _has_run(case: Case, row: ReportGroup) -> bool:
 
 
 def _is_rolling_out(case: Case) -> bool:
-    return case.job.wanted != case.job.replicas or case.ref.kind == "LeaderWorkerSet"
+    return case.job.wanted != case.job.replicas_without_surge or case.ref.kind == "LeaderWorkerSet"
 
 
 def _allowed_report_stages(job: Job) -> set[str]:

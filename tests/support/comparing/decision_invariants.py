@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 
 from ganger.domain.log import events as ev
-from ganger.domain.scheduling.pod_rules import pod_rules_apply
+from ganger.domain.scheduling.pod_rules import inter_pod_rules_apply
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import copy_state
@@ -30,7 +30,7 @@ def _has_minimum(state: State, group: Group) -> bool:
 def _check_one_domain(state: State, group: Group) -> None:
     if group.topology_key is None:
         return
-    leaves = state.leaves_of(group.kind, group.key)
+    leaves = state.leaf_group_keys(group.kind, group.key)
     on = {str(state.pods[pod].node) for leaf in leaves for pod in state.members_of(leaf).bound}
     values = {state.nodes.facts(name).labels.get(group.topology_key) for name in on}
     assert len(values) == 1, f"{group.subject} runs in {values}"
@@ -55,9 +55,9 @@ def check_preemption_helps(state: State, attempt: ev.GroupAttempted, now: int) -
     entity = gone.queue.entities.get(attempt.entity)
     if entity is None or entity.gate is not None:
         return
-    waiting = list(gone.pending_of(entity))
+    waiting = list(gone.pending_pods_of(entity))
     nominated = {pod.key: pod.nominated for pod in waiting if pod.nominated is not None}
-    if pod_rules_apply(gone, waiting) and len(nominated) < len(waiting):
+    if inter_pod_rules_apply(gone, waiting) and len(nominated) < len(waiting):
         return
     if not entity.is_pod and any(group.topology_key for group in gone.tree_of(entity).groups()):
         return

@@ -145,7 +145,7 @@ class ModelChecker:
             self._compare_condition(key, said, model.condition("Pod", key, "PodScheduled"))
             self._compare_condition(key, pod.disruption, model.condition("Pod", key, "DisruptionTarget"))
         for kind, known in (("PodGroup", model.groups), ("CompositePodGroup", model.composites)):
-            groups = state.groups_of(kind)
+            groups = state.groups_of_kind(kind)
             assert groups.keys() == known.keys()
             for key, group in groups.items():
                 wanted = model.condition(kind, key, INITIALLY[kind])

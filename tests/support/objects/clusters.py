@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from ganger.domain.kube.node_facts import node_facts
-from ganger.domain.kube.pod_affinity import Peer, peer_of
+from ganger.domain.kube.pod_affinity import Peer, parse_pod_affinity_view
 from ganger.domain.kube.pod_shape import PodShape, shape_of
 from ganger.domain.nodes.node_table import NodeTable
 
@@ -49,7 +49,7 @@ class Cluster:
 
 
 def pod_peer(pod: Manifest) -> Peer:
-    peer = peer_of(pod["spec"], *_namespace_and_labels(pod))
+    peer = parse_pod_affinity_view(pod["spec"], *_namespace_and_labels(pod))
     return replace(peer, leaving="deletionTimestamp" in pod.get("metadata", {}))
 
 

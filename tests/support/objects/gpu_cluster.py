@@ -72,7 +72,7 @@ class GpuCluster(MemoryCluster):
         return self.state.pods[f"default/{name}"].node
 
     def nodes_of(self, name):
-        return sorted(str(pod.node) for pod in self.state.bound_below("PodGroup", f"default/{name}"))
+        return sorted(str(pod.node) for pod in self.state.bound_pods_below("PodGroup", f"default/{name}"))
 
     def held(self):
         return {

@@ -4,7 +4,7 @@ from typing import NamedTuple
 
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.workloads.jobs.pods_of_jobs import with_domain_affinity
-from ganger.domain.workloads.jobs.reader import ExclusiveDomains
+from ganger.domain.workloads.jobs.reader import ExclusivePlacement
 from ganger.testing.manifests import Manifest, pod
 
 RACK = "example.com/rack"
@@ -80,5 +80,7 @@ def _pod(name: str, owner: Manifest, labels: dict[str, str], gpus: int) -> Manif
 
 
 def _with_exclusive_topology(leader: Manifest, label: str) -> Manifest:
-    domains = ExclusiveDomains(RACK, label, "unit", 1, "", begun=((leader["metadata"]["labels"][label], 1),))
+    domains = ExclusivePlacement(
+        RACK, label, "unit", 1, "", begun=((leader["metadata"]["labels"][label], 1),)
+    )
     return {**leader, "spec": next(with_domain_affinity(domains, {}, leader["spec"]))[1]}

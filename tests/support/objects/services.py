@@ -4,7 +4,7 @@ import msgspec
 
 from ganger.domain.log import events as ev
 from ganger.domain.workloads.jobs.registry import READER_OF
-from ganger.domain.workloads.jobs.summaries import read_job
+from ganger.domain.workloads.jobs.summaries import parse_and_summarize_job
 from ganger.testing.manifests import pod
 
 
@@ -23,6 +23,6 @@ def observe(cluster, kind, spec, status=(), **metadata):
     metadata |= {"name": "web", "namespace": "default", "uid": "u"}
     whole_spec = {"template": {"spec": {"containers": [{"name": "main"}]}}, **(spec or {})}
     manifest = {**head, "metadata": metadata, "spec": whole_spec, "status": dict(status)}
-    body = msgspec.Raw(read_job(READER_OF[about["kind"]], msgspec.json.encode(manifest)).body)
+    body = msgspec.Raw(parse_and_summarize_job(READER_OF[about["kind"]], msgspec.json.encode(manifest)).body)
     cluster.append(ev.ObjectGone(**about) if spec is None else ev.ObjectObserved(object=body, **about))
     return cluster.run(0)

@@ -89,7 +89,7 @@ def take_step(story: MemoryLog, step: ForestStep, uid: str) -> None:
             made = pod(step.name, group=of, node="n" if step.bound else None, gates=gates)
             story.append(event_for_manifest(_with_identity(made, uid, step.born)))
         return
-    known = story.state.groups_of(step.kind).get(key)
+    known = story.state.groups_of_kind(step.kind).get(key)
     parent = {"parentCompositePodGroupName": step.parent} if step.parent else {}
     build = composite if step.kind == "CompositePodGroup" else group
     if known is None:

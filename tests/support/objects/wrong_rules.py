@@ -6,7 +6,7 @@ from ganger.domain.scheduling.quorum import check_quorum
 from ganger.domain.state import reducer, requeueing
 from ganger.domain.state.gating import BELOW_MINIMUM
 from ganger.domain.state.queue import Entity
-from ganger.domain.state.snapshots.columns import Distinct, PodColumns
+from ganger.domain.state.snapshots.columns import DictionaryColumn, PodColumns
 from ganger.replay import decision_replayer
 from ganger.worker import atomic_commit
 
@@ -74,7 +74,7 @@ def snapshot_drops_attempts(patch):
 
     def without_attempts(pods):
         columns = columns_of(pods)
-        columns.attempts = Distinct.of([0] * len(pods))
+        columns.attempts = DictionaryColumn.of([0] * len(pods))
         return columns
 
     patch.setattr(PodColumns, "of", without_attempts)

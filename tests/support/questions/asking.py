@@ -9,7 +9,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.log.upcasters import draft_event
+from ganger.domain.log.upcasters import encode_event_for_append
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.store.log import EventLog
 from ganger.testing.memory_cluster import MemoryCluster
@@ -59,5 +59,5 @@ def in_log(memory: MemoryCluster, log: EventLog) -> Cluster:
     """The cluster in `memory` at its time, in the empty `log`."""
     for first, end in pairwise([*memory.batches, len(memory.events) + 1]):
         events = memory.events[first - 1 : end - 1]
-        log.append([draft_event(each.payload, actor="test") for each in events], at=events[0].at)
+        log.append([encode_event_for_append(each.payload, actor="test") for each in events], at=events[0].at)
     return Cluster.open(log.store, log.stream, clock=VirtualClock(memory.now))

@@ -3,7 +3,7 @@
 import pytest
 
 from ganger.domain.kube.times import parse_rfc3339
-from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.why.case.cron_schedules import next_run_time
 
 SATURDAY = parse_rfc3339("2026-03-28T12:00:00Z")
@@ -23,7 +23,7 @@ SATURDAY = parse_rfc3339("2026-03-28T12:00:00Z")
     ],
 )
 def test_next_run_follows_the_cron_rules_of_kubernetes(schedule, expected):
-    found = next_run_time(Section({"schedule": schedule}), SATURDAY)
+    found = next_run_time(ManifestSection({"schedule": schedule}), SATURDAY)
     assert found == (expected and parse_rfc3339(f"2026-{expected}:00Z"))
 
 
@@ -32,4 +32,4 @@ def test_next_run_follows_the_cron_rules_of_kubernetes(schedule, expected):
 )
 def test_next_run_raises_value_error_for_invalid_schedule(schedule):
     with pytest.raises(ValueError, match="schedule: "):
-        next_run_time(Section({"schedule": schedule}), SATURDAY)
+        next_run_time(ManifestSection({"schedule": schedule}), SATURDAY)

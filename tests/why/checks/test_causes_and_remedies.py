@@ -9,7 +9,7 @@ import pytest
 
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.phrase import Audience
-from ganger.domain.kube.readable_amounts import round_quota
+from ganger.domain.kube.readable_amounts import round_up_to_quota_unit
 from ganger.domain.kube.times import SECOND
 from ganger.why.checks.registry import checks_of
 from ganger.why.checks.runner import findings_of
@@ -288,7 +288,7 @@ def test_quota_remedy_rounds_new_limit_up():
     quota = thing("ResourceQuota", "team", spec={"hard": {"requests.memory": "4Gi"}})
     main = remedied_findings([NODE, ELSE, quota, job(spec_of({"memory": "2148Mi"}))], "Job/team/train")[0]
     assert [(each.after, each.proved) for each in main.remedies] == [("5Gi", True)]
-    assert [round_quota("cpu", 2500), round_quota(GPU, 7)] == [3000, 7]
+    assert [round_up_to_quota_unit("cpu", 2500), round_up_to_quota_unit(GPU, 7)] == [3000, 7]
 
 
 def test_volcano_pod_group_without_job_gets_add_nodes_remedy():

@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 
-from ganger.domain.creation.pod_security import ENFORCE_LABEL, violations
+from ganger.domain.creation.pod_security import ENFORCE_LABEL, pod_security_violations
 from ganger.domain.errors import BadRequest
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.workloads.creation.refusals import parse_creation_refusal
@@ -243,7 +243,7 @@ def test_predicted_pod_security_violations_match_the_api_server(server):
             spec["containers"][0]["securityContext"] = safe | context
             message = _refusal(server, level, spec)
             assert (message and _cause_code(message)) == (
-                "creation.podSecurity" if violations(spec, level) else None
+                "creation.podSecurity" if pod_security_violations(spec, level) else None
             ), (spec, message)
 
 

@@ -7,7 +7,7 @@ from failing_cluster.objects import DAY, HOUR
 from failing_cluster.run import Run
 from ganger.cli.text.short_answer import MAX_ANSWER_LINES
 from ganger.cli.text.why import render_why
-from ganger.domain.describing.setbacks import describe_setback
+from ganger.domain.describing.setbacks import describe_rejection_or_pause
 from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube import messages
 from ganger.domain.kube.kinds import kind_named
@@ -385,7 +385,7 @@ def test_preemption_pause_is_read_from_event_until_it_expires(until, code):
         "involvedObject": {"kind": "Pod", "namespace": "default", "name": "p", "uid": "uid-p"},
         "type": "Warning",
         "reason": "PreemptionPaused",
-        "message": f"This job {describe_setback(pause)}.",
+        "message": f"This job {describe_rejection_or_pause(pause)}.",
         "lastTimestamp": "2026-01-01T00:01:00Z",
     }
     waiting = refused(waiting, "0/1 nodes are available: 1 Insufficient nvidia.com/gpu.")

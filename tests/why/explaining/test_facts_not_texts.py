@@ -30,7 +30,7 @@ def explain_tree() -> dict[str, Any]:
 def test_explanation_does_not_depend_on_scheduler_message_wording(monkeypatch: pytest.MonkeyPatch) -> None:
     before = explain_tree()
     monkeypatch.setattr(messages, "parent_refused_text", lambda *_, **__: "other words")
-    monkeypatch.setattr(messages, "with_preemption_text", lambda *_: "other words")
+    monkeypatch.setattr(messages, "append_preemption_result", lambda *_: "other words")
     after = explain_tree()
     assert before["cause"] is not None
     assert after != before

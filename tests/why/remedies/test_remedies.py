@@ -58,7 +58,7 @@ def test_plan_groups_pending_and_uncreated_pods_of_job_into_one_gang(tmp_path):
 def test_planned_pods_fit_tainted_node_with_tolerations_from_queue(tmp_path):
     with case_of(tmp_path, node("a", 2, taints=[TAINT]), job(ONE_GPU)) as case:
         plans = planned_job(case), planned_job(case, {ALL_ROLES: QueueAdditions({}, [TAINT])})
-        assert [each.trial.decide(each.entity).binds_all for each in plans] == [False, True]
+        assert [each.trial.decide(each.entity).binds_all_tried_pods for each in plans] == [False, True]
 
 
 def test_job_with_more_than_20000_pods_is_not_planned(tmp_path):

@@ -84,7 +84,7 @@ def test_offered_remedies_are_complete_and_minimal_by_brute_force(store, uses, r
     ahead = (gang(f"rival{n}", *each) for n, each in enumerate(rivals))
     trial = trial_after(store, nodes + running, *ahead, gang("wanted", size, gpu))
     found = offered(trial)
-    if trial.state.bound_below(*WANTED):
+    if trial.state.bound_pods_below(*WANTED):
         assert not found
         return
 

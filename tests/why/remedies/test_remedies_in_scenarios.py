@@ -48,7 +48,7 @@ def waiting(cluster: Cluster) -> list[tuple[str, str]]:
     for entity in cluster.state.queue.entities.values():
         if entity.is_pod or cluster.state.group_of(entity.name) is not None:
             found[entity.kind, entity.key] = None
-        found["Pod", next(cluster.state.pending_of(entity)).key] = None
+        found["Pod", next(cluster.state.pending_pods_of(entity)).key] = None
     return list(found)
 
 

@@ -7,11 +7,11 @@ from ganger.domain.devices.cel.values import (
     ABSENT,
     KEY_CLASSES,
     NUMBERS,
-    ByDomain,
     CelDuration,
     CelOptional,
     CelRun,
     Value,
+    ValuesByDomain,
     equal,
     map_key,
     optional_of,
@@ -19,9 +19,9 @@ from ganger.domain.devices.cel.values import (
 )
 
 
-def index_value(target: Value, key: Value) -> Value:
-    """`target[key]` and `target.key`. Behind an optional, every further key is optional too."""
-    found = optional_index(target, key)
+def index_or_raise(target: Value, key: Value) -> Value:
+    """Evaluate `target[key]` or `target.key`. If `target` is an optional, so is the result."""
+    found = index_as_optional(target, key)
     if isinstance(target, CelOptional):
         return found
     if found.present:
@@ -30,14 +30,14 @@ def index_value(target: Value, key: Value) -> Value:
     raise SelectorRuntimeError(f"{problem}: {to_string(key)}")
 
 
-def optional_index(target: Value, key: Value) -> CelOptional:
+def index_as_optional(target: Value, key: Value) -> CelOptional:
     if type(key) not in KEY_CLASSES:
         raise SelectorRuntimeError(f"invalid qualifier type: {type_name(key)}")
     if isinstance(target, CelOptional):
-        return optional_index(target.value, key)
+        return index_as_optional(target.value, key)
     if isinstance(target, dict):
         stored: Value = map_key(key)
-        return optional_of(target[stored]) if stored in target or type(target) is ByDomain else ABSENT
+        return optional_of(target[stored]) if stored in target or type(target) is ValuesByDomain else ABSENT
     if not isinstance(target, list):
         return ABSENT
     if type(key) not in NUMBERS or not float(key).is_integer():
@@ -46,7 +46,7 @@ def optional_index(target: Value, key: Value) -> CelOptional:
 
 
 def has_field(target: Value, name: str) -> bool:
-    return name in target if type(target) is dict else optional_index(target, name).present
+    return name in target if type(target) is dict else index_as_optional(target, name).present
 
 
 def is_in_container(run: CelRun, item: Value, container: Value) -> bool:
@@ -54,10 +54,10 @@ def is_in_container(run: CelRun, item: Value, container: Value) -> bool:
         return map_key(item) in container
     if not isinstance(container, list):
         raise SelectorRuntimeError(NO_OVERLOAD)
-    return any(equal(item, run.charge_size(each)) for each in container)
+    return any(equal(item, run.spend_steps_for_size(each)) for each in container)
 
 
-def _optional_value(optional: CelOptional) -> Value:
+def _unwrap_or_raise(optional: CelOptional) -> Value:
     if not optional.present:
         raise SelectorRuntimeError("optional.none() dereference")
     return optional.value
@@ -80,7 +80,7 @@ SIGNATURES: Signatures = {
     ".or optional:A optional:A -> optional:A": None,
     ".orValue optional:A A -> A": None,
     ".hasValue optional:A -> bool": lambda optional: optional.present,
-    ".value optional:A -> A": _optional_value,
+    ".value optional:A -> A": _unwrap_or_raise,
     "optional.of A -> optional:A": optional_of,
     "optional.ofNonZeroValue A -> optional:A": lambda x: (
         optional_of(x) if x and x != CelDuration(0) else ABSENT

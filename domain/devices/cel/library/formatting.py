@@ -20,7 +20,7 @@ def count_placeholders(template: str) -> int:
     return sum(clause[0] != "%%" for clause in _CLAUSE.finditer(template))
 
 
-def _format_string(template: str, arguments: list[Value]) -> str:
+def _fill_format_template(template: str, arguments: list[Value]) -> str:
     places = iter(range(len(arguments)))
 
     def fill_placeholder(clause: re.Match[str]) -> str:
@@ -77,6 +77,6 @@ def _format_literal(value: Value) -> str:
 
 
 SIGNATURES: Signatures = {
-    ".format string list:dyn -> string": _format_string,
+    ".format string list:dyn -> string": _fill_format_template,
     "strings.quote string -> string": quote,
 }

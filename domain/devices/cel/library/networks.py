@@ -6,7 +6,7 @@ from typing import TypeAlias
 
 from ganger.domain.devices.cel.errors import SelectorRuntimeError
 from ganger.domain.devices.cel.library.formatting import quote
-from ganger.domain.devices.cel.library.overloads import Signatures, success_predicate
+from ganger.domain.devices.cel.library.overloads import Signatures, make_succeeds_predicate
 
 _Address: TypeAlias = IPv4Address | IPv6Address
 _Cidr: TypeAlias = IPv4Interface | IPv6Interface
@@ -52,7 +52,7 @@ def _is_global_unicast(address: _Address) -> bool:
 
 SIGNATURES: Signatures = {
     "ip string -> ip": _parse_ip,
-    "isIP string -> bool": success_predicate(_parse_ip),
+    "isIP string -> bool": make_succeeds_predicate(_parse_ip),
     "ip.isCanonical string -> bool": lambda text: str(_parse_ip(text)) == text,
     ".family ip -> int": lambda address: address.version,
     ".isUnspecified ip -> bool": lambda address: address.is_unspecified,
@@ -61,7 +61,7 @@ SIGNATURES: Signatures = {
     ".isLinkLocalMulticast ip -> bool": _is_link_local_multicast,
     ".isGlobalUnicast ip -> bool": _is_global_unicast,
     "cidr string -> cidr": _parse_cidr,
-    "isCIDR string -> bool": success_predicate(_parse_cidr),
+    "isCIDR string -> bool": make_succeeds_predicate(_parse_cidr),
     ".containsIP cidr ip -> bool": lambda cidr, address: address in cidr.network,
     ".containsIP cidr string -> bool": lambda cidr, text: _parse_ip(text) in cidr.network,
     ".containsCIDR cidr cidr -> bool": _contains_cidr,

@@ -31,7 +31,7 @@ def equals_operator(a: Value, b: Value) -> bool:
 
 
 def compare(a: Value, b: Value) -> int:
-    """-1, 0 or 1. Raises SelectorRuntimeError if the two have no order."""
+    """Compare two values, and return -1, 0 or 1. Raises SelectorRuntimeError if they have no order."""
     if type(a) in NUMBERS and type(b) in NUMBERS:
         if float in (type(a), type(b)):
             a, b = float(a), float(b)
@@ -42,8 +42,7 @@ def compare(a: Value, b: Value) -> int:
     return int(a > b) - int(a < b)
 
 
-def quotient(a: int, b: int) -> int:
-    """Divide integers, rounding towards zero."""
+def divide_towards_zero(a: int, b: int) -> int:
     if b == 0:
         raise SelectorRuntimeError("division by zero")
     return abs(a) // abs(b) * (1 if (a < 0) == (b < 0) else -1)
@@ -52,7 +51,7 @@ def quotient(a: int, b: int) -> int:
 def _remainder(a: int, b: int) -> int:
     if b == 0:
         raise SelectorRuntimeError("modulus by zero")
-    return a % b if type(a) is UInt else a - checked_int64(quotient(a, b)) * b
+    return a % b if type(a) is UInt else a - checked_int64(divide_towards_zero(a, b)) * b
 
 
 def _divide_doubles(a: float, b: float) -> float:
@@ -65,7 +64,7 @@ def _with_overflow_check(
     return in_range(operation(a, b))
 
 
-def _compare_with(relation: Callable[[int, int], bool], a: Value, b: Value) -> bool:
+def _evaluate_ordering_operator(relation: Callable[[int, int], bool], a: Value, b: Value) -> bool:
     return relation(compare(a, b), 0)
 
 
@@ -73,7 +72,7 @@ _ON_INTEGERS: dict[str, Callable[[int, int], int]] = {
     "+": operator.add,
     "-": operator.sub,
     "*": operator.mul,
-    "/": quotient,
+    "/": divide_towards_zero,
     "%": _remainder,
 }
 
@@ -84,7 +83,7 @@ SIGNATURES: Signatures = {
     "_!=_ A A -> bool": lambda a, b: not equal(a, b),
     **{f"_{sign}_ {t} {t} -> bool": f for sign, f in _RELATIONS.items() for t in ORDERED if t != "double"},
     **{
-        f"_{sign}_ int|uint|double int|uint|double -> bool": partial(_compare_with, f)
+        f"_{sign}_ int|uint|double int|uint|double -> bool": partial(_evaluate_ordering_operator, f)
         for sign, f in _RELATIONS.items()
     },
     **{

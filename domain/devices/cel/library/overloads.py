@@ -15,7 +15,7 @@ Function: TypeAlias = Callable[..., Value]
 
 
 class Metered(Struct, frozen=True):
-    """A function whose work can exceed the size of its arguments. It gets the run, and spends steps."""
+    """Marks a CEL function that counts its own cost, since its work can exceed its arguments' size."""
 
     function: Function
 
@@ -43,7 +43,7 @@ class CelOverload(Struct, frozen=True):
     def accepts_types(self, names: Sequence[str]) -> bool:
         """Whether values of these types fit. The function itself checks the items of a list."""
         return len(names) == len(self.parameters) and all(
-            parameter.is_variable or parameter.name in ("dyn", name)
+            parameter.is_type_variable or parameter.name in ("dyn", name)
             for parameter, name in zip(self.parameters, names, strict=True)
         )
 
@@ -59,7 +59,7 @@ def overloads_by_name(tables: Iterable[Signatures]) -> dict[str, list[CelOverloa
     return by_name
 
 
-def success_predicate(function: Function) -> Function:
+def make_succeeds_predicate(function: Function) -> Function:
     """Return a function that returns True if `function` accepts its arguments."""
 
     def call_succeeds(*arguments: Value) -> bool:

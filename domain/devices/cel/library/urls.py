@@ -4,7 +4,7 @@ import re
 
 from ganger.domain.devices.cel.errors import SelectorRuntimeError
 from ganger.domain.devices.cel.library.formatting import quote
-from ganger.domain.devices.cel.library.overloads import Signatures, success_predicate
+from ganger.domain.devices.cel.library.overloads import Signatures, make_succeeds_predicate
 from ganger.domain.devices.cel.values import CelUrl
 
 _URL = re.compile(
@@ -51,7 +51,7 @@ def _percent_decode(text: str) -> str:
 
 SIGNATURES: Signatures = {
     "url string -> url": _parse_url,
-    "isURL string -> bool": success_predicate(_parse_url),
+    "isURL string -> bool": make_succeeds_predicate(_parse_url),
     ".getScheme url -> string": lambda url: url.scheme,
     ".getHost url -> string": lambda url: url.host,
     ".getHostname url -> string": lambda url: _PORT.sub("", url.host).strip("[]"),

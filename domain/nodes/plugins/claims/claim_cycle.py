@@ -26,7 +26,7 @@ D = TypeVar("D", bound=Hashable)
 
 
 class ContainerRequest(NamedTuple):
-    """A container requests `amount` of an extended `resource`.
+    """One container's request for an `amount` of an extended `resource`.
 
     `place` is the number of the container, init containers first. `rank` is that of the resource among all
     its requests, sorted. The container `ends_early` if it is an init container and no sidecar.
@@ -61,7 +61,7 @@ class Claimant(NamedTuple):
     extended: tuple[ContainerRequest, ...] = ()
     group: "Claimant | None" = None
 
-    def claim_names(self) -> dict[str, str | None]:
+    def claim_names_by_entry(self) -> dict[str, str | None]:
         """The ResourceClaim of each entry; None if it needs none. One which is not made yet is left out."""
         names: dict[str, str | None] = {}
         for entry in self.entries:
@@ -137,7 +137,7 @@ class ClaimCycle(ABC, Generic[D]):
         """Return sets of nodes, each with its `filter` result. `filter` is called for the other nodes."""
         return ()
 
-    def error_text(self, pod: Claimant, node: NodeFacts, error: str) -> str:
+    def describe_filter_error(self, pod: Claimant, node: NodeFacts, error: str) -> str:
         """The text for an `error` of `filter`, with the names that the demand of `pod` leaves out."""
         return error
 

@@ -24,7 +24,7 @@ class ClaimPlugin(Filter, Generic[D]):
     def begin_cycle(self, cluster: ClaimCluster) -> ClaimCycle[D]:
         """Begin a cycle, in which nothing is reserved yet."""
 
-    def waits_for(self, pod: Claimant, node: NodeFacts, cluster: ClaimCluster) -> str | None:
+    def describe_prebind_wait(self, pod: Claimant, node: NodeFacts, cluster: ClaimCluster) -> str | None:
         """PreBind: what `pod` still waits for, to follow "waiting for"; None if it can be bound to `node`.
 
         Raises PodRefused if it cannot be bound there any more.
@@ -36,5 +36,5 @@ class ClaimScore(Score):
     """The score of a ClaimPlugin, whose raw numbers are in its answers."""
 
     def points(self, raw: Points) -> Points:
-        """The points of the feasible nodes, given the `raw` numbers of all of them."""
+        """Normalize the `raw` scores of all feasible nodes to points."""
         return raw

@@ -19,11 +19,11 @@ from ganger.domain.devices.allocator import (
     DeviceSearch,
     Unallocatable,
     attributes_read_by,
-    diagnose_allocation,
+    find_why_unallocatable,
     node_equivalence_key,
 )
 from ganger.domain.devices.device_objects import DeviceObjects, DeviceUsage
-from ganger.domain.devices.picks import allocation_for
+from ganger.domain.devices.picks import build_claim_allocation
 from ganger.domain.devices.pools import AttributeNames
 from ganger.domain.devices.resource_claims import ClaimConsumer, ClaimedDevices, ResourceClaimFacts
 from ganger.domain.kube.kinds import POD, POD_GROUP, Kind
@@ -67,21 +67,21 @@ class UsedClaim(NamedTuple):
     user: Claimant
 
     @property
-    def is_reserved(self) -> bool:
+    def is_reserved_for_user(self) -> bool:
         return any(consumer.uid == self.user.uid for consumer in self.facts.reserved_for)
 
     @property
-    def consumer(self) -> ClaimConsumer:
+    def reserved_for_entry(self) -> ClaimConsumer:
         name = self.user.key.partition("/")[2]
         return ClaimConsumer(
             api_group=self.kind.group, resource=self.kind.plural, name=name, uid=self.user.uid
         )
 
 
-def used_claims(pod: Claimant, claims: Mapping[str, ResourceClaimFacts]) -> list[UsedClaim]:
+def resource_claims_of_pod(pod: Claimant, claims: Mapping[str, ResourceClaimFacts]) -> list[UsedClaim]:
     """The claims of `pod` in its order, each once. Raises PodRefused if one of them cannot be used."""
     by_key: dict[str, UsedClaim] = {}
-    names = pod.claim_names()
+    names = pod.claim_names_by_entry()
     for entry in pod.entries:
         kind, user = (POD_GROUP, pod.group) if pod.group and entry in pod.group.entries else (POD, pod)
         if entry.name not in names:
@@ -146,10 +146,10 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
 
     def pre_filter(self, pod: Claimant) -> DeviceDemand | None:
         unallocated, allocated = [], []
-        for used in used_claims(pod, self.claims):
+        for used in resource_claims_of_pod(pod, self.claims):
             claim = used.facts
             # Kubernetes learns this from the API server, after it has bound a part of the gang.
-            if len(claim.reserved_for) >= MAX_CONSUMERS and not used.is_reserved:
+            if len(claim.reserved_for) >= MAX_CONSUMERS and not used.is_reserved_for_user:
                 raise PodRefused(f"resourceclaim {claim.key} cannot have more than {MAX_CONSUMERS} consumers")
             if claim.allocation is None:
                 self._check_classes_exist(claim.spec)
@@ -170,7 +170,7 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
         specs = demand.unallocated
         if demand.extended and (extended := devices_to_claim(demand.extended, node, self._objects)):
             specs += (extended,)
-        answer = self._cached_search(specs, node) if specs else FITS
+        answer = self._search_devices_cached(specs, node) if specs else FITS
         if answer.reasons or answer.error or not demand.allocated:
             return answer
         if not all(claim.is_available_on(node) for claim in demand.allocated):
@@ -181,8 +181,11 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
         )
         return NodeResult(score=answer.score + sum(scores))
 
-    def _cached_search(self, specs: _Specs, node: NodeFacts) -> NodeResult:
-        """Search once for equal nodes. An error's text may be of another node: see `error_text`."""
+    def _search_devices_cached(self, specs: _Specs, node: NodeFacts) -> NodeResult:
+        """Search once for equal nodes.
+
+        An error's text may be of another node: see `describe_filter_error`.
+        """
         if specs not in self._searches.answers:
             self._searches.answers[specs] = attributes_read_by(specs, self._objects), {}
         read, answers = self._searches.answers[specs]
@@ -211,7 +214,7 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
             )
         return NodeResult(score=score)
 
-    def error_text(self, pod: Claimant, node: NodeFacts, error: str) -> str:
+    def describe_filter_error(self, pod: Claimant, node: NodeFacts, error: str) -> str:
         try:
             DeviceSearch(
                 self._objects, self._usage, _unallocated_claims(self._claims_needed_on(pod, node)), node
@@ -222,13 +225,13 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
 
     def explain_unallocatable(self, pod: Claimant, node: NodeFacts) -> Unallocatable | None:
         """Return why `pod`, which has a demand, gets no new devices on `node`; None if it gets them."""
-        return diagnose_allocation(
+        return find_why_unallocatable(
             self._objects, self._usage, _unallocated_claims(self._claims_needed_on(pod, node)), node
         )
 
     def _claims_needed_on(self, pod: Claimant, node: NodeFacts) -> list[UsedClaim]:
         """The claims of `pod`, and last the one for the extended resources which `node` lacks."""
-        used = used_claims(pod, self.claims)
+        used = resource_claims_of_pod(pod, self.claims)
         if extended := devices_to_claim(pod.extended, node, self._objects):
             used.append(UsedClaim(find_or_make_claim(pod, extended, self.claims), POD, pod))
         return used
@@ -241,14 +244,14 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
         events: list[ev.ClaimPayload] = []
         for one in used:
             events += self._allocate_and_reserve(
-                one, one.facts.allocation or allocation_for(one.facts.key, picks, node.name)
+                one, one.facts.allocation or build_claim_allocation(one.facts.key, picks, node.name)
             )
         return ReserveResult(
             events=tuple(events),
             local=all(
                 self._objects.pools.get(pick.device.id.pool_id).is_local_to(node.name) for pick in picks
             ),
-            waits=any(self.claims[one.facts.key].pending_condition for one in used),
+            waits=any(self.claims[one.facts.key].pending_binding_condition for one in used),
         )
 
     def _allocate_and_reserve(self, used: UsedClaim, allocation: Allocation) -> list[ev.ClaimPayload]:
@@ -265,8 +268,8 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
             events.append(
                 ev.DevicesAllocated(claim=claim.key, allocation=_to_raw_json(dump_allocation(allocation)))
             )
-        if not used.is_reserved:
-            claim = replace(claim, reserved_for=(*claim.reserved_for, used.consumer))
+        if not used.is_reserved_for_user:
+            claim = replace(claim, reserved_for=(*claim.reserved_for, used.reserved_for_entry))
             events.append(
                 ev.ClaimReserved(claim=claim.key, consumer=f"{used.kind.name}/{user.key}", uid=user.uid)
             )
@@ -287,7 +290,7 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
         """
         unused = [
             claim
-            for claim, _, _ in used_claims(pod, self._objects.claims)
+            for claim, _, _ in resource_claims_of_pod(pod, self._objects.claims)
             if claim.allocation is not None and all(one.uid == pod.uid for one in claim.reserved_for)
         ]
         if not unused or (demand := self.pre_filter(pod)) is None:
@@ -304,7 +307,7 @@ class DynamicResources(ClaimPlugin[DeviceDemand]):
 
     def pre_enqueue(self, pod: Claimant, cluster: ClaimCluster) -> str | None:
         try:
-            used_claims(pod, cluster.devices.claims)
+            resource_claims_of_pod(pod, cluster.devices.claims)
         except PodRefused as refusal:
             return str(refusal)
         return None
@@ -312,14 +315,14 @@ class DynamicResources(ClaimPlugin[DeviceDemand]):
     def begin_cycle(self, cluster: ClaimCluster) -> DeviceCycle:
         return DeviceCycle(cluster.devices)
 
-    def waits_for(self, pod: Claimant, node: NodeFacts, cluster: ClaimCluster) -> str | None:
+    def describe_prebind_wait(self, pod: Claimant, node: NodeFacts, cluster: ClaimCluster) -> str | None:
         """The first binding condition of its devices which the driver has not set to True."""
-        claims = [used.facts for used in used_claims(pod, cluster.devices.claims)]
+        claims = [used.facts for used in resource_claims_of_pod(pod, cluster.devices.claims)]
         claims += (one for one in existing_extended_claims(pod, cluster.devices.claims) if one.reserved_for)
         for claim in claims:
             if claim.allocation is None or not claim.is_available_on(node):
                 raise PodRefused(f"claim {claim.key} failed to bind")
-        pending = filter(None, (claim.pending_condition for claim in claims))
+        pending = filter(None, (claim.pending_binding_condition for claim in claims))
         return next((f"the binding condition {name} of device {device}" for device, name in pending), None)
 
 

@@ -27,9 +27,9 @@ def devices_to_claim(
 ) -> ClaimedDevices | None:
     """Return the devices that a Pod must claim on `node`; None if device plugins serve all `requests`."""
     device_requests = [
-        RequestFacts(name=_request_name(one), device_class=serving.name, count=one.amount)
+        RequestFacts(name=_device_request_name(one), device_class=serving.name, count=one.amount)
         for resource in dict.fromkeys(one.resource for one in requests)
-        if not node.allocatable.get(resource) and (serving := objects.class_for_resource(resource))
+        if not node.allocatable.get(resource) and (serving := objects.class_for_extended_resource(resource))
         for one in _requests_needing_devices([one for one in requests if one.resource == resource])
         if one.amount > 0
     ]
@@ -39,17 +39,21 @@ def devices_to_claim(
     )
 
 
-def _request_name(one: ContainerRequest) -> str:
+def _device_request_name(one: ContainerRequest) -> str:
     return f"container-{one.place}-request-{one.rank}"
 
 
 def extended_claim_status(requests: Sequence[ContainerRequest], claim: ExtendedClaim) -> dict[str, Any]:
     """Build a Pod's `status.extendedResourceClaimStatus`, which maps containers to requests of `claim`."""
-    made = [one for one in requests if _request_name(one) in claim.requests]
+    claimed_requests = [one for one in requests if _device_request_name(one) in claim.requests]
     mappings = [
-        {"containerName": user.container, "requestName": _request_name(one), "resourceName": one.resource}
+        {
+            "containerName": user.container,
+            "requestName": _device_request_name(one),
+            "resourceName": one.resource,
+        }
         for user in requests
-        for one in made
+        for one in claimed_requests
         if one.resource == user.resource
         and (one == user or (user.ends_early and (one.ends_early or one.place > user.place)))
     ]
@@ -57,7 +61,10 @@ def extended_claim_status(requests: Sequence[ContainerRequest], claim: ExtendedC
 
 
 def _requests_needing_devices(requests: Sequence[ContainerRequest]) -> list[ContainerRequest]:
-    """An init container uses the devices of later containers. One request covers the most that one lacks."""
+    """Return the requests that get devices of their own; init containers reuse those of later ones.
+
+    One more request covers the most that an init container then lacks.
+    """
     lasting = [one for one in requests if not one.ends_early]
     lacking = [
         one._replace(amount=one.amount - sum(later.amount for later in lasting if later.place > one.place))
@@ -80,7 +87,6 @@ def find_or_make_claim(
 def existing_extended_claims(
     pod: Claimant, claims: Mapping[str, ResourceClaimFacts]
 ) -> list[ResourceClaimFacts]:
-    """The claims that were made for the extended resources of `pod`."""
     return [claims[key] for key in takewhile(claims.__contains__, _candidate_claim_keys(pod))]
 
 

@@ -63,13 +63,13 @@ class _LimitsCycle(VolumeUsersCycle[Attachments]):
         limits = objects.attach_limits_on(node.name)
         drivers = sorted({*demand.drivers_of_others, *(volume.driver for volume in demand.shared)})
         for driver in drivers:
-            if lacks_driver(objects, node.name, driver):
+            if node_lacks_required_driver(objects, node.name, driver):
                 return NodeResult((f"{driver} CSI driver is not installed on the node",), resolvable=True)
         if all(limits.get(driver) is None for driver in drivers):
             return FITS
-        there = attached_volumes(objects, self.pods_on(node.name))
+        there = attached_volumes(objects, self.volumes_by_pod_on(node.name))
         new = [*demand.drivers_of_others, *(volume.driver for volume in demand.shared if volume not in there)]
-        there |= leftover_attachments(objects, node.name, there)
+        there |= unused_attached_volumes(objects, node.name, there)
         return (
             NodeResult((TOO_MANY_VOLUMES,), resolvable=True)
             if first_driver_over_limit(limits, there, new)
@@ -77,8 +77,7 @@ class _LimitsCycle(VolumeUsersCycle[Attachments]):
         )
 
 
-def lacks_driver(objects: VolumeObjects, node: str, driver: str) -> bool:
-    """Whether `driver` must be installed on the nodes of its Pods, and is not on this one."""
+def node_lacks_required_driver(objects: VolumeObjects, node: str, driver: str) -> bool:
     facts = objects.drivers.get(driver)
     return facts is not None and facts.required_on_node and driver not in objects.attach_limits_on(node)
 
@@ -99,7 +98,7 @@ def attached_volumes(objects: VolumeObjects, pods: Mapping[str, VolumeNeeds]) ->
     return {volume: claim.key for claim in claims if claim and (volume := _csi_volume_of(objects, claim))}
 
 
-def leftover_attachments(
+def unused_attached_volumes(
     objects: VolumeObjects, node: str, used: Container[AttachedVolume]
 ) -> dict[AttachedVolume, str]:
     """The CSI volumes on `node` which are not `used` there, each with the name of its VolumeAttachment."""

@@ -23,19 +23,19 @@ from ganger.domain.nodes.plugins.claims.claim_cycle import (
     ReserveResult,
 )
 from ganger.domain.nodes.plugins.claims.claim_plugin import ClaimPlugin, ClaimScore
-from ganger.domain.nodes.plugins.claims.volume_users import existing_claim
+from ganger.domain.nodes.plugins.claims.volume_users import require_volume_claim
 from ganger.domain.volumes.facts import ClaimUse, VolumeClaimFacts
 from ganger.domain.volumes.objects import VolumeObjects
 from ganger.domain.volumes.supply import (
     DelayedClaim,
+    NoVolumeReason,
     UnservedClaim,
-    VolumeLack,
     capacity_score,
     claim_sort_key,
-    delayed_claim,
     find_volumes_on_node,
     prebound_volume,
     relevant_node_labels,
+    to_delayed_claim,
 )
 from ganger.domain.volumes.topology import Reach, node_matches_terms
 
@@ -65,7 +65,7 @@ class VolumeBinding(ClaimPlugin[VolumeDemand], ClaimScore):
     def begin_cycle(self, cluster: ClaimCluster) -> ClaimCycle[VolumeDemand]:
         return _BindingCycle(cluster.volumes)
 
-    def waits_for(self, pod: Claimant, node: NodeFacts, cluster: ClaimCluster) -> str | None:
+    def describe_prebind_wait(self, pod: Claimant, node: NodeFacts, cluster: ClaimCluster) -> str | None:
         keys = [] if pod.volumes is None else pod.volumes.claim_keys(pod.key)
         try:
             awaited = [_describe_pending_binding(cluster.volumes, key, node) for key in keys]
@@ -75,7 +75,7 @@ class VolumeBinding(ClaimPlugin[VolumeDemand], ClaimScore):
 
 
 def _describe_pending_binding(objects: VolumeObjects, key: str, node: NodeFacts) -> str | None:
-    claim = existing_claim(objects, key)
+    claim = require_volume_claim(objects, key)
     volume = objects.volume_of(claim) or prebound_volume(objects, claim)
     if volume is None:
         if claim.selected_node != node.name:
@@ -108,16 +108,16 @@ class _BindingCycle(ClaimCycle[VolumeDemand]):
         volumes = [self._objects.volume_of(claim) for claim in claims if claim.is_bound]
         demand = VolumeDemand(
             affinities=tuple(volume.affinity for volume in volumes if volume and volume.affinity is not None),
-            delayed=tuple(self._unbound_claims(claims).values()),
+            delayed=tuple(self._unbound_claims_by_key(claims).values()),
             volume_missing=None in volumes,
         )
         return demand if any(demand) else None
 
     def _usable_claims(self, pod: Claimant) -> list[VolumeClaimFacts]:
         uses = () if pod.volumes is None else pod.volumes.claims
-        return [_usable_claim(self._objects, pod, use) for use in uses]
+        return [_require_usable_claim(self._objects, pod, use) for use in uses]
 
-    def _unbound_claims(self, claims: Iterable[VolumeClaimFacts]) -> dict[str, DelayedClaim]:
+    def _unbound_claims_by_key(self, claims: Iterable[VolumeClaimFacts]) -> dict[str, DelayedClaim]:
         """Return the unbound `claims` by key, in serving order."""
         delayed = [(claim.key, self._to_delayed_claim(claim)) for claim in claims if not claim.is_bound]
         return dict(sorted(delayed, key=lambda item: claim_sort_key(item[1])))
@@ -125,7 +125,7 @@ class _BindingCycle(ClaimCycle[VolumeDemand]):
     def _to_delayed_claim(self, claim: VolumeClaimFacts) -> DelayedClaim:
         if (chosen := self._by_claim.get(claim.key)) is not None:
             return DelayedClaim(claim.request, None if chosen.volume else chosen.node, chosen.volume)
-        return delayed_claim(self._objects, claim)
+        return to_delayed_claim(self._objects, claim)
 
     def filter(self, demand: VolumeDemand, node: NodeFacts) -> NodeResult:
         reasons: tuple[str, ...] = ()
@@ -135,21 +135,25 @@ class _BindingCycle(ClaimCycle[VolumeDemand]):
             reasons = (VOLUME_MISSING,)
         sources = find_volumes_on_node(self._objects, demand.delayed, node, self._taken)
         if isinstance(sources, UnservedClaim):
-            return NodeResult((*reasons, NO_STORAGE if sources.lack is VolumeLack.CAPACITY else NO_VOLUME))
+            return NodeResult(
+                (*reasons, NO_STORAGE if sources.lack is NoVolumeReason.CAPACITY else NO_VOLUME)
+            )
         return NodeResult(reasons, score=capacity_score(demand.delayed, sources))
 
     def filter_in_bulk(self, demand: VolumeDemand, columns: NodeColumns) -> Iterator[tuple[Mask, NodeResult]]:
-        """Nodes get one answer if they reach the same bound volumes and agree in the labels that matter."""
-        marks = [nodes_reaching_all(demand.affinities, columns)]
+        """Filter once for each set of nodes with the same reachable volumes and relevant labels."""
+        marks = [nodes_reaching_all_volumes(demand.affinities, columns)]
         marks += [
-            columns.mask([one.selected_node]) for one in demand.delayed if one.selected_node is not None
+            columns.mask_of_names([one.selected_node])
+            for one in demand.delayed
+            if one.selected_node is not None
         ]
         keys = {key for claim in demand.delayed for key in relevant_node_labels(self._objects, claim)}
         for nodes in _group_equivalent_nodes(columns, sorted(keys), marks):
             yield nodes, self.filter(demand, columns.facts[int(nodes.argmax())])
 
     def reserve(self, pod: Claimant, node: NodeFacts) -> ReserveResult:
-        delayed = self._unbound_claims(self._usable_claims(pod))
+        delayed = self._unbound_claims_by_key(self._usable_claims(pod))
         sources = find_volumes_on_node(self._objects, list(delayed.values()), node, self._taken)
         assert not isinstance(sources, UnservedClaim), f"Filter has allowed {node.name} for {pod.key}"
         choices = self._by_pod[pod.key] = tuple(
@@ -161,7 +165,7 @@ class _BindingCycle(ClaimCycle[VolumeDemand]):
         volumes = [choice.volume for choice in choices if choice.volume is not None]
         self._taken.update(volumes)
         affinities = [self._objects.volumes[name].affinity for name in volumes]
-        changed = partial(nodes_reaching_any, affinities) if volumes else None
+        changed = partial(nodes_reaching_any_volume, affinities) if volumes else None
         return ReserveResult(choices, changed=changed, waits=bool(delayed))
 
     def unreserve(self, pod: Claimant, node: NodeFacts) -> None:
@@ -180,12 +184,12 @@ class _BindingCycle(ClaimCycle[VolumeDemand]):
         return copy
 
 
-def _usable_claim(objects: VolumeObjects, pod: Claimant, use: ClaimUse) -> VolumeClaimFacts:
-    key = use.key_for(pod.key)
+def _require_usable_claim(objects: VolumeObjects, pod: Claimant, use: ClaimUse) -> VolumeClaimFacts:
+    key = use.claim_key_for_pod(pod.key)
     named = f'persistentvolumeclaim "{key.partition("/")[2]}"'
     if use.ephemeral and key not in objects.claims:
         raise PodRefused(f"waiting for ephemeral volume controller to create the {named}")
-    claim = existing_claim(objects, key)
+    claim = require_volume_claim(objects, key)
     if claim.phase == "Lost":
         raise PodRefused(f'{named} bound to non-existent persistentvolume "{claim.volume or ""}"')
     if claim.deleting:
@@ -198,8 +202,7 @@ def _usable_claim(objects: VolumeObjects, pod: Claimant, use: ClaimUse) -> Volum
 # Which nodes reach a volume, for all nodes at once. `domain/volumes/topology.py` determines it for one.
 
 
-def nodes_reaching_any(affinities: Iterable[Reach], columns: NodeColumns) -> Mask:
-    """The nodes that at least one of `affinities` allows."""
+def nodes_reaching_any_volume(affinities: Iterable[Reach], columns: NodeColumns) -> Mask:
     nodes = np.zeros(len(columns), dtype=np.bool_)
     for terms in affinities:
         nodes |= terms is None
@@ -212,11 +215,10 @@ def nodes_reaching_any(affinities: Iterable[Reach], columns: NodeColumns) -> Mas
     return nodes
 
 
-def nodes_reaching_all(affinities: Iterable[Reach], columns: NodeColumns) -> Mask:
-    """The nodes that each of `affinities` allows."""
+def nodes_reaching_all_volumes(affinities: Iterable[Reach], columns: NodeColumns) -> Mask:
     nodes = np.ones(len(columns), dtype=np.bool_)
     for terms in affinities:
-        nodes &= nodes_reaching_any([terms], columns)
+        nodes &= nodes_reaching_any_volume([terms], columns)
     return nodes
 
 

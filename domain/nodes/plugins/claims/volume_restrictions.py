@@ -14,8 +14,8 @@ from ganger.domain.nodes.plugins.claims.claim_cycle import (
 from ganger.domain.nodes.plugins.claims.claim_plugin import ClaimPlugin
 from ganger.domain.nodes.plugins.claims.volume_users import (
     VolumeUsersCycle,
-    existing_claim,
     non_ephemeral_claim_keys,
+    require_volume_claim,
 )
 from ganger.domain.volumes.facts import InlineDisk, VolumeNeeds
 
@@ -45,12 +45,12 @@ class _RestrictionsCycle(VolumeUsersCycle[ExclusiveUse]):
     def pre_filter(self, pod: Claimant) -> ExclusiveUse | None:
         if pod.volumes is None:
             return None
-        claims = [existing_claim(self.cluster.volumes, key) for key in non_ephemeral_claim_keys(pod)]
+        claims = [require_volume_claim(self.cluster.volumes, key) for key in non_ephemeral_claim_keys(pod)]
         in_use = any(claim.is_read_write_once_pod and self.is_claim_used(claim.key) for claim in claims)
         return ExclusiveUse(pod.volumes.disks, in_use) if in_use or pod.volumes.disks else None
 
     def filter(self, demand: ExclusiveUse, node: NodeFacts) -> NodeResult:
-        if disk_conflicts(demand.disks, self.pods_on(node.name)):
+        if disk_conflicts(demand.disks, self.volumes_by_pod_on(node.name)):
             return NodeResult((DISK_IN_USE,), resolvable=True)
         return NodeResult((CLAIM_IN_USE,), resolvable=True) if demand.claim_in_use else FITS
 

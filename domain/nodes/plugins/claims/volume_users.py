@@ -10,29 +10,28 @@ from ganger.domain.volumes.objects import VolumeObjects
 
 
 class VolumeUsersCycle(ClaimCycle[D]):
-    """The cycle of a plugin that reads the volumes of other Pods. It stores only changes to `cluster`."""
+    """Base for plugins that read other Pods' volumes in a cycle. It stores only changes to `cluster`."""
 
     def __init__(self, cluster: ClaimCluster) -> None:
         self.cluster = cluster
         self._pods_on: dict[str, Mapping[str, VolumeNeeds]] = {}
         self._more_users: dict[str, int] = {}
 
-    def pods_on(self, node: str) -> Mapping[str, VolumeNeeds]:
+    def volumes_by_pod_on(self, node: str) -> Mapping[str, VolumeNeeds]:
         return self._pods_on[node] if node in self._pods_on else self.cluster.pods_on.get(node, {})
 
     def is_claim_used(self, claim: str) -> bool:
-        """Whether a Pod on a node uses the claim with this key."""
         return len(self.cluster.users.get(claim, ())) + self._more_users.get(claim, 0) > 0
 
     def add_pod(self, pod: Claimant, node: NodeFacts) -> None:
         if pod.volumes is not None:
-            self._pods_on[node.name] = {**self.pods_on(node.name), pod.key: pod.volumes}
+            self._pods_on[node.name] = {**self.volumes_by_pod_on(node.name), pod.key: pod.volumes}
             self._adjust_user_counts(pod.volumes.claim_keys(pod.key), 1)
 
     def remove_pod(self, pod: Claimant, node: NodeFacts) -> None:
         if pod.volumes is not None:
             self._pods_on[node.name] = {
-                key: each for key, each in self.pods_on(node.name).items() if key != pod.key
+                key: each for key, each in self.volumes_by_pod_on(node.name).items() if key != pod.key
             }
             self._adjust_user_counts(pod.volumes.claim_keys(pod.key), -1)
 
@@ -48,10 +47,10 @@ class VolumeUsersCycle(ClaimCycle[D]):
 
 def non_ephemeral_claim_keys(pod: Claimant) -> list[str]:
     uses = () if pod.volumes is None else pod.volumes.claims
-    return [use.key_for(pod.key) for use in uses if not use.ephemeral]
+    return [use.claim_key_for_pod(pod.key) for use in uses if not use.ephemeral]
 
 
-def existing_claim(objects: VolumeObjects, key: str) -> VolumeClaimFacts:
+def require_volume_claim(objects: VolumeObjects, key: str) -> VolumeClaimFacts:
     """Return the claim with this key. Raises PodRefused if there is none."""
     if key not in objects.claims:
         raise PodRefused(f'persistentvolumeclaim "{key.partition("/")[2]}" not found')

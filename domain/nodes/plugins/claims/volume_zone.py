@@ -14,7 +14,7 @@ from ganger.domain.nodes.plugins.claims.claim_cycle import (
     PodRefused,
 )
 from ganger.domain.nodes.plugins.claims.claim_plugin import ClaimPlugin
-from ganger.domain.nodes.plugins.claims.volume_users import existing_claim, non_ephemeral_claim_keys
+from ganger.domain.nodes.plugins.claims.volume_users import non_ephemeral_claim_keys, require_volume_claim
 from ganger.domain.volumes.objects import VolumeObjects
 from ganger.domain.volumes.topology import is_node_in_zones, zone_requirements
 
@@ -43,7 +43,7 @@ class _ZoneCycle(ClaimCycle[Zones]):
         )
 
     def _zones_of_claim(self, key: str) -> Iterable[Requirement]:
-        claim = existing_claim(self._objects, key)
+        claim = require_volume_claim(self._objects, key)
         if self._objects.has_delayed_binding(claim):
             return ()
         if claim.volume is None:

@@ -11,11 +11,11 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from ganger.domain.workloads.jobs.manifests import Section, name_spec_and_status
+from ganger.domain.workloads.jobs.manifests import ManifestSection, name_spec_and_status
 from ganger.domain.workloads.jobs.reader import JobFacts, JobReader, PodRole
-from ganger.domain.workloads.jobs.readers.general import GeneralReader, general_kind
+from ganger.domain.workloads.jobs.readers.general import GeneralReader, declare_generic_job_kind
 from ganger.domain.workloads.jobs.unchecked_fields import unchecked_clauses
-from ganger.domain.workloads.trimming.declaration import Fields, ReadKind, Value, fields
+from ganger.domain.workloads.trimming.declaration import FieldContent, Fields, ReadKind, fields
 
 _WRAPPED: Final = "wrapped"
 _LABEL: Final = "workload.codeflare.dev/appwrapper"
@@ -28,7 +28,7 @@ _NAMED_BY_PODS: Final = (
     "ServiceAccount",
 )
 """Without such a component, the Pods of the others would seem to wait for it."""
-_POD_SETS: Final = fields("replicas", template=Value.POD_TEMPLATE)
+_POD_SETS: Final = fields("replicas", template=FieldContent.POD_TEMPLATE)
 _STEP: Final = re.compile(r"\.([^.\[]+)|\[([0-9]{1,9})\]")
 
 
@@ -40,20 +40,20 @@ class _Component(NamedTuple):
 
 
 class AppWrapperReader(GeneralReader):
-    """Until it has made its components, their `readers` say which Pods it wants."""
+    """Reads an AppWrapper. Until it has made its components, their `readers` give its Pods."""
 
     is_managed_by_kueue = True
 
     def __init__(self, readers: Sequence[JobReader]) -> None:
         self._readers = {reader.declared.name: reader for reader in readers}
-        general = general_kind("AppWrapper", "workload.codeflare.dev", "v1beta2")
+        general = declare_generic_job_kind("AppWrapper", "workload.codeflare.dev", "v1beta2")
         jobs = {name: _retained_component_fields(reader.declared) for name, reader in self._readers.items()}
         entry = {**jobs, **fields("kind", podSets=_POD_SETS)}
         declared = general._replace(kept={**general.kept, _WRAPPED: entry}, derive=self._derive_fields)
         super().__init__(declared, "appwrapper-controller")
 
-    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
-        general, components = super().facts(manifest), self._read_components(manifest)
+    def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
+        general, components = super().parse_job(manifest), self._read_components(manifest)
         if not components:
             return general
         inner = [each.facts for each in components]
@@ -71,35 +71,35 @@ class AppWrapperReader(GeneralReader):
             or facts.roles
         )
 
-    def has_made_nothing(self, manifest: Mapping[str, Any]) -> bool:
+    def has_created_no_children(self, manifest: Mapping[str, Any]) -> bool:
         return name_spec_and_status(manifest)[2].text("phase") in ("", "Suspended")
 
     def _read_components(self, manifest: Mapping[str, Any]) -> list[_Component]:
         """Return those that make Pods. A ValueError has the field's path as the user wrote the job."""
-        name, found = name_spec_and_status(manifest)[0], []
-        whole = Section(manifest if _WRAPPED in manifest else self._build_wrapped_field(manifest))
+        name, components = name_spec_and_status(manifest)[0], []
+        whole = ManifestSection(manifest if _WRAPPED in manifest else self._build_wrapped_field(manifest))
         for index, entry in enumerate(whole.items_of(_WRAPPED)):
             place = f"spec.components[{index}]"
             try:
                 if entry.text("kind") not in _WITHOUT_PODS:
-                    found.append(self._read_component(Section(entry.fields), name, place))
+                    components.append(self._read_component(ManifestSection(entry.fields), name, place))
             except ValueError as error:
                 raise ValueError(f"{place}.template.{error}") from None
-        return found
+        return components
 
-    def _read_component(self, entry: Section, wrapper: str, place: str) -> _Component:
+    def _read_component(self, entry: ManifestSection, wrapper: str, place: str) -> _Component:
         for kind in entry.fields.keys() & self._readers.keys():
             reader, job = self._readers[kind], entry.at(kind).fields
-            facts = reader.facts(job)
+            facts = reader.parse_job(job)
             unchecked = (*facts.unchecked, *unchecked_clauses(job), *facts.excess_minimum_clauses)
             if facts.suspended:
                 unchecked += (f"the job in its {place} is suspended",)
-            if "scheduling" in Section(job).at("spec").fields:
+            if "scheduling" in ManifestSection(job).at("spec").fields:
                 unchecked += (f"the gang of the job in its {place} was not checked",)
             facts = facts._replace(makes={**facts.makes, kind: 1}, unchecked=unchecked)
             return _Component(facts, reader.roles_for_quota(job, facts))
         roles = tuple(
-            each.pod_role(
+            each.build_pod_role(
                 f"set{index}" if index else "main", each.number("replicas", 1), {}, {_LABEL: wrapper}
             )
             for index, each in enumerate(entry.items_of("podSets"))

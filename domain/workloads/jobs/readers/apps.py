@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.manifests import Section, format_path, name_spec_and_status
+from ganger.domain.workloads.jobs.manifests import ManifestSection, format_path, name_spec_and_status
 from ganger.domain.workloads.jobs.operators import WATCHED, watched_namespaces
 from ganger.domain.workloads.jobs.reader import (
     CreationOrder,
@@ -19,10 +19,12 @@ from ganger.domain.workloads.jobs.reader import (
     unfilled_roles,
 )
 from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked_fields
-from ganger.domain.workloads.trimming.declaration import CONDITIONS, ReadKind, Value, fields
+from ganger.domain.workloads.trimming.declaration import CONDITIONS, FieldContent, ReadKind, fields
 
 _REVISION: Final = "deployment.kubernetes.io/revision"
-_CLAIM: Final = fields("accessModes volumeMode", "storageClassName", resources=fields(requests=Value.AMOUNTS))
+_CLAIM: Final = fields(
+    "accessModes volumeMode", "storageClassName", resources=fields(requests=FieldContent.AMOUNTS)
+)
 CLAIM_TEMPLATES: Final = fields(metadata=fields("", "name"), spec=_CLAIM)
 _ORDERED_READY: Final = CreationOrder(
     "each Pod is created when the one before it is ready (OrderedReady)",
@@ -34,7 +36,9 @@ _ORDERED_READY: Final = CreationOrder(
 class ReplicaSetReader(JobReader):
     declared = ReadKind(
         Kind(name="ReplicaSet", group="apps", versions=("v1",), plural="replicasets", short=("rs",)),
-        fields(spec=fields("replicas", template=Value.POD_TEMPLATE), status=fields(conditions=CONDITIONS)),
+        fields(
+            spec=fields("replicas", template=FieldContent.POD_TEMPLATE), status=fields(conditions=CONDITIONS)
+        ),
         annotations=(_REVISION,),
     )
     controller = "replicaset-controller"
@@ -42,15 +46,19 @@ class ReplicaSetReader(JobReader):
     is_service = True
     has_lone_replicas = True
 
-    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
+    def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         _, spec, _ = name_spec_and_status(manifest)
         return JobFacts(
-            (spec.pod_role("main", spec.number("replicas", 1), {}, {}),), zero=spec.path_if_zero("replicas")
+            (spec.build_pod_role("main", spec.number("replicas", 1), {}, {}),),
+            zero=spec.path_if_zero("replicas"),
         )
 
 
 class DeploymentReader(ReplicaSetReader):
-    """In a rollout, it wants the Pods of all its ReplicaSets. Those that it lacks have the new template."""
+    """Reads a Deployment. In a rollout, it wants the Pods of all its ReplicaSets.
+
+    The Pods that it lacks have the new template.
+    """
 
     declared = ReadKind(
         Kind(name="Deployment", group="apps", versions=("v1",), plural="deployments", short=("deploy",)),
@@ -58,7 +66,7 @@ class DeploymentReader(ReplicaSetReader):
             names=WATCHED,
             spec=fields(
                 "replicas paused",
-                template=Value.POD_TEMPLATE,
+                template=FieldContent.POD_TEMPLATE,
                 strategy=fields("type", rollingUpdate=fields("maxSurge maxUnavailable")),
             ),
             status=fields("replicas", conditions=CONDITIONS),
@@ -70,11 +78,11 @@ class DeploymentReader(ReplicaSetReader):
     is_managed_by_kueue = True
     rolls_out = True
 
-    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
+    def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         """Parse a Deployment. A paused one still scales its ReplicaSets, but makes no first one."""
         _, spec, status = name_spec_and_status(manifest)
         suspended = () if status.number("replicas", 0) else spec.path_if_true("paused")
-        return super().facts(manifest)._replace(suspended=suspended, rolling=_rolling_update_limits(spec))
+        return super().parse_job(manifest)._replace(suspended=suspended, rolling=_rolling_update_limits(spec))
 
     def current_children(self, children: Sequence[JobChild]) -> Sequence[JobChild]:
         return [each for each in children if each.pods or each.part.facts is None or not each.part.facts.zero]
@@ -95,18 +103,18 @@ class DeploymentReader(ReplicaSetReader):
         return [role._replace(number=max(role.number, of_children, int(is_unseen)))]
 
 
-def _rolling_update_limits(spec: Section) -> RollingUpdateLimits | None:
+def _rolling_update_limits(spec: ManifestSection) -> RollingUpdateLimits | None:
     """Return None if the Deployment is paused or recreates its Pods. Source: ResolveFenceposts."""
     if spec.path_if_true("paused") or spec.at("strategy").text("type") == "Recreate":
         return None
     replicas, limits = spec.number("replicas", 1), spec.at("strategy", "rollingUpdate")
     surge, unavailable = (
-        _limit_in_hundredths(limits, name, replicas) for name in ("maxSurge", "maxUnavailable")
+        _rollout_limit_in_hundredths(limits, name, replicas) for name in ("maxSurge", "maxUnavailable")
     )
     return RollingUpdateLimits(replicas, max(unavailable // 100, int(not surge)))
 
 
-def _limit_in_hundredths(limits: Section, name: str, replicas: int) -> int:
+def _rollout_limit_in_hundredths(limits: ManifestSection, name: str, replicas: int) -> int:
     """A number of Pods or a percentage of `replicas`, in hundredths of a Pod."""
     if not isinstance(value := limits.fields.get(name, "25%"), str):
         return 100 * limits.number(name, 0)
@@ -129,7 +137,7 @@ class StatefulSetReader(ReplicaSetReader):
                 spec=fields(
                     "replicas podManagementPolicy",
                     updateStrategy=fields(rollingUpdate=fields("partition")),
-                    template=Value.POD_TEMPLATE,
+                    template=FieldContent.POD_TEMPLATE,
                     volumeClaimTemplates=CLAIM_TEMPLATES,
                 ),
                 status=fields(names="updateRevision"),
@@ -144,13 +152,13 @@ class StatefulSetReader(ReplicaSetReader):
     is_managed_by_kueue = True
     in_the_way = "its Pods that wait"
 
-    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
+    def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         """Parse it. Pods without devices count as lone replicas if they start in order or have claims."""
         name, spec, status = name_spec_and_status(manifest)
         is_partial = spec.at("updateStrategy", "rollingUpdate").number("partition", 0) > 0
         is_parallel = spec.text("podManagementPolicy") == "Parallel"
         order = None if is_parallel else _ORDERED_READY
-        facts = super().facts(manifest)
+        facts = super().parse_job(manifest)
         role, pod = with_claim_templates(facts.roles[0], spec), f"{name}-{{index}}"
         may_be_gang = _uses_devices(role) or (is_parallel and role == facts.roles[0])
         own = ("statefulset.kubernetes.io/pod-name", pod), ("apps.kubernetes.io/pod-index", "{index}")
@@ -170,7 +178,7 @@ class StatefulSetReader(ReplicaSetReader):
 
 
 def _uses_devices(role: PodRole) -> bool:
-    spec = Section(role.template or {}, role.path).at("spec")
+    spec = ManifestSection(role.template or {}, role.path).at("spec")
     sides = (
         each.at("resources", side) for each in spec.items_of("containers") for side in ("requests", "limits")
     )
@@ -179,18 +187,20 @@ def _uses_devices(role: PodRole) -> bool:
     )
 
 
-def with_claim_templates(role: PodRole, spec: Section) -> PodRole:
+def with_claim_templates(role: PodRole, spec: ManifestSection) -> PodRole:
     """Give each Pod of `role` its own claim for each of the volumeClaimTemplates, as an ephemeral volume."""
     claims = spec.fields.get("volumeClaimTemplates")
     if not claims or role.template is None:
         return role
     try:
-        asked = {each["metadata"]["name"]: {"volumeClaimTemplate": {"spec": each["spec"]}} for each in claims}
+        ephemeral = {
+            each["metadata"]["name"]: {"volumeClaimTemplate": {"spec": each["spec"]}} for each in claims
+        }
     except (KeyError, TypeError) as error:
         raise ValueError(
             f"{format_path(spec.path)}.volumeClaimTemplates: each must have metadata.name and spec"
         ) from error
     pod = role.template.get("spec") or {}
-    volumes = [each for each in pod.get("volumes") or () if each.get("name") not in asked]
-    volumes += ({"name": name, "ephemeral": claim} for name, claim in asked.items())
+    volumes = [each for each in pod.get("volumes") or () if each.get("name") not in ephemeral]
+    volumes += ({"name": name, "ephemeral": claim} for name, claim in ephemeral.items())
     return role._replace(template={**role.template, "spec": {**pod, "volumes": volumes}})

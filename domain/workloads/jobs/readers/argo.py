@@ -6,10 +6,10 @@ from itertools import islice
 from typing import Any, Final
 
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.workloads.jobs.manifests import Section, name_spec_and_status
+from ganger.domain.workloads.jobs.manifests import ManifestSection, name_spec_and_status
 from ganger.domain.workloads.jobs.reader import JobFacts, OperatorProgress, OperatorStatus
 from ganger.domain.workloads.jobs.readers.general import GeneralReader
-from ganger.domain.workloads.trimming.declaration import ReadKind, Value, fields
+from ganger.domain.workloads.trimming.declaration import FieldContent, ReadKind, fields
 
 _LOCKS: Final = ("semaphore", "mutex")
 _MAX_STEPS: Final = 8
@@ -37,9 +37,9 @@ WORKFLOW: Final = ReadKind(
         spec=fields("suspend"),
         status=fields(
             "phase",
-            message=Value.TEXT,
-            nodes={"*": fields("phase startedAt", message=Value.TEXT)},
-            synchronization={lock: fields(holding={lock: Value.TEXT}) for lock in _LOCKS},
+            message=FieldContent.TEXT,
+            nodes={"*": fields("phase startedAt", message=FieldContent.TEXT)},
+            synchronization={lock: fields(holding={lock: FieldContent.TEXT}) for lock in _LOCKS},
         ),
     ),
     narrow_status=_trim_to_blocked_steps,
@@ -47,17 +47,17 @@ WORKFLOW: Final = ReadKind(
 
 
 class WorkflowReader(GeneralReader):
-    """Its conditions say nothing of its start. A Pod that is refused shows only in the status of its step."""
+    """Reads an Argo Workflow. A refused Pod shows only in the status of its step, in no condition."""
 
     can_be_queued = False
     unknown_pods = "the Pods of its steps were not checked"
 
-    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
+    def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         held = name_spec_and_status(manifest)[2].at("synchronization")
         locks = (each.text(lock) for lock in _LOCKS for each in held.at(lock).items_of("holding"))
-        return super().facts(manifest)._replace(locks=tuple(locks))
+        return super().parse_job(manifest)._replace(locks=tuple(locks))
 
-    def _operator_status(self, status: Section) -> OperatorStatus | None:
+    def _operator_status(self, status: ManifestSection) -> OperatorStatus | None:
         steps = status.at("nodes")
         step = next(
             (each for each in map(steps.at, sorted(steps.fields)) if _is_step_blocked(each.fields)), None

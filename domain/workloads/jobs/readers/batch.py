@@ -15,7 +15,7 @@ from ganger.domain.workloads.jobs.job_pod_group import (
     gang_minimum,
     uses_spec_scheduling,
 )
-from ganger.domain.workloads.jobs.manifests import Section, name_spec_and_status
+from ganger.domain.workloads.jobs.manifests import ManifestSection, name_spec_and_status
 from ganger.domain.workloads.jobs.reader import (
     JobChild,
     JobFacts,
@@ -27,13 +27,19 @@ from ganger.domain.workloads.jobs.reader import (
     is_active,
 )
 from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked_fields
-from ganger.domain.workloads.trimming.declaration import CONDITIONS, MIN_PARALLELISM, ReadKind, Value, fields
+from ganger.domain.workloads.trimming.declaration import (
+    CONDITIONS,
+    MIN_PARALLELISM,
+    FieldContent,
+    ReadKind,
+    fields,
+)
 
 JOB_SPEC: Final = fields(
     "parallelism completions completionMode suspend activeDeadlineSeconds backoffLimit podReplacementPolicy",
     "managedBy",
     scheduling=SCHEDULING,
-    template=Value.POD_TEMPLATE,
+    template=FieldContent.POD_TEMPLATE,
 )
 
 
@@ -44,26 +50,26 @@ BY_NODE_SELECTOR: Final = "alpha.jobset.sigs.k8s.io/node-selector"
 """A JobSet passes these two annotations on to the templates of its Jobs."""
 
 
-def wanted_after_successes(parallelism: int, completions: int | None, succeeded: int) -> int:
+def wanted_pods_after_successes(parallelism: int, completions: int | None, succeeded: int) -> int:
     """Return how many Pods a Job wants now. Without `completions`, one success is enough."""
     if completions is None:
         return 0 if succeeded else parallelism
     return max(0, min(parallelism, completions - succeeded))
 
 
-def parallel_pod_count(spec: Section, succeeded: int = 0, given_up: int = 0) -> int:
-    return wanted_after_successes(
+def parallel_pod_count(spec: ManifestSection, succeeded: int = 0, given_up: int = 0) -> int:
+    return wanted_pods_after_successes(
         spec.number("parallelism", 1), _reachable_completions(spec, given_up), succeeded
     )
 
 
-def _reachable_completions(spec: Section, given_up: int) -> int | None:
+def _reachable_completions(spec: ManifestSection, given_up: int) -> int | None:
     completions = spec.number("completions", None)
     return None if completions is None else completions - given_up
 
 
 class BatchJobCounts(NamedTuple):
-    """`completions` are without the indexes that have failed. `ended` is in RFC 3339."""
+    """The counters of a Job. `completions` excludes the failed indexes. `ended` is in RFC 3339."""
 
     parallelism: int
     completions: int | None
@@ -73,7 +79,7 @@ class BatchJobCounts(NamedTuple):
 
 
 def read_job_counts(job: Mapping[str, Any]) -> BatchJobCounts:
-    """Return the counters of a Job. Raise ValueError as `BatchJobReader.facts` does."""
+    """Return the counters of a Job. Raise ValueError as `BatchJobReader.parse_job` does."""
     _, spec, status = name_spec_and_status(job)
     true = (each for each in status.items_of("conditions") if each.text("status") == "True")
     ends = (each.text("lastTransitionTime") for each in true if each.text("type") in _SUCCEEDED + _FAILED)
@@ -84,7 +90,7 @@ def read_job_counts(job: Mapping[str, Any]) -> BatchJobCounts:
     )
 
 
-def missing_pod_count(spec: Section, pods: Sequence[Pod], counted: int = 0, given_up: int = 0) -> int:
+def missing_pod_count(spec: ManifestSection, pods: Sequence[Pod], counted: int = 0, given_up: int = 0) -> int:
     """Count the Pods that a Job lacks. `counted` are its status' successes: late, but of deleted Pods too."""
     succeeded = max(counted, sum(pod.phase == "Succeeded" for pod in pods))
     return max(0, parallel_pod_count(spec, succeeded, given_up) - sum(map(is_active, pods)))
@@ -96,13 +102,13 @@ def job_pod_naming(name: str, *, is_indexed: bool) -> PodNaming:
     return PodNaming(f"{name}-{{index}}", tuple(index))
 
 
-def _stated_minimum(spec: Section) -> int | None:
+def _explicit_min_count(spec: ManifestSection) -> int | None:
     """The minCount of a Job's own gang; None if it has none, or one that follows its parallelism."""
     is_stated = spec.at("scheduling", "schedulingPolicy", "gang").fields.get("minCount") is not None
     return gang_minimum(spec) if is_stated else None
 
 
-def _count_failed_indexes(status: Section) -> int:
+def _count_failed_indexes(status: ManifestSection) -> int:
     """Count the indexes that have used up their backoffLimitPerIndex. They get no more Pods."""
     if (count := count_indexes(status.text("failedIndexes"))) is None:
         raise status.invalid_value_error("failedIndexes", "must be indexes such as 1,3-5")
@@ -127,13 +133,13 @@ class BatchJobReader(JobReader):
     is_managed_by_kueue = True
     returns_quota_early = True
 
-    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
+    def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         name, spec, status = name_spec_and_status(manifest)
         number = parallel_pod_count(spec, status.number("succeeded", 0), _count_failed_indexes(status))
         suspended = spec.path_if_true("suspend")
-        manager, ready = spec.other_manager(*self.managers), status.number("ready", 0)
+        manager, ready = spec.unusual_managed_by(*self.managers), status.number("ready", 0)
         runs = OperatorStatus(OperatorProgress.RUNS, f"its status counts {count_noun(ready, 'ready Pod')}")
-        role = spec.pod_role("main", number, {}, {JOB_NAME: name, "job-name": name})
+        role = spec.build_pod_role("main", number, {}, {JOB_NAME: name, "job-name": name})
         is_sweep = spec.number("completions", 0) > spec.number("parallelism", 1)  # its Pods never all meet
         return JobFacts(
             (
@@ -141,7 +147,7 @@ class BatchJobReader(JobReader):
                     naming=job_pod_naming(name, is_indexed=spec.text("completionMode") == "Indexed")
                 ),
             ),
-            minimum=_stated_minimum(spec) if uses_spec_scheduling(manifest) else None,
+            minimum=_explicit_min_count(spec) if uses_spec_scheduling(manifest) else None,
             suspended=suspended,
             succeeded=status.first_true_condition(self.controller, *_SUCCEEDED),
             failed=status.first_true_condition(self.controller, *_FAILED),
@@ -157,8 +163,8 @@ class BatchJobReader(JobReader):
         )
 
     def kueue_webhook_errors(self, manifest: Mapping[str, Any], queue: str) -> Iterator[FieldError]:
-        least = Section(manifest).at("metadata", "annotations").text(MIN_PARALLELISM)
-        parallelism = Section(manifest).at("spec").number("parallelism", 1)
+        least = ManifestSection(manifest).at("metadata", "annotations").text(MIN_PARALLELISM)
+        parallelism = ManifestSection(manifest).at("spec").number("parallelism", 1)
         if least.isascii() and least.isdecimal() and not 0 < int(least) < parallelism:
             rule = f"Kueue needs more than 0, and less than spec.parallelism ({parallelism})"
             yield faults.invalid(f"metadata.annotations[{MIN_PARALLELISM}]", least, rule)
@@ -172,7 +178,7 @@ class BatchJobReader(JobReader):
 
 
 class CronJobReader(JobReader):
-    """A CronJob is judged by its Jobs that have not ended, else by its last one."""
+    """Reads a CronJob, which is judged by its Jobs that have not ended, else by its last one."""
 
     declared = with_unchecked_fields(
         ReadKind(
@@ -194,13 +200,13 @@ class CronJobReader(JobReader):
     can_be_queued = False
     in_the_way = "its present Job"
 
-    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
+    def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         _, spec, _ = name_spec_and_status(manifest)
         job = spec.at("jobTemplate", "spec")
-        role = job.pod_role("main", parallel_pod_count(job), {}, {})
+        role = job.build_pod_role("main", parallel_pod_count(job), {}, {})
         return JobFacts(
             (role,),
-            _stated_minimum(job),
+            _explicit_min_count(job),
             suspended=spec.path_if_true("suspend"),
             zero=job.path_if_zero("parallelism"),
             makes={BatchJobReader.declared.name: 1},
@@ -221,8 +227,8 @@ class CronJobReader(JobReader):
 
 
 def has_last_run_succeeded(cron_job: Mapping[str, Any]) -> bool:
-    """Go by the times in the CronJob's status. Raise ValueError if one is invalid."""
-    status = Section(cron_job).at("status")
+    """Compare the times in the CronJob's status. Raise ValueError if one is invalid."""
+    status = ManifestSection(cron_job).at("status")
     succeeded = status.time("lastSuccessfulTime")
     return succeeded is not None and succeeded >= (status.time("lastScheduleTime") or 0)
 

@@ -18,7 +18,7 @@ from ganger.domain.workloads.jobs.job_kind import (
     retained_fields_of,
     split_path,
 )
-from ganger.domain.workloads.jobs.manifests import Section, name_spec_and_status
+from ganger.domain.workloads.jobs.manifests import ManifestSection, name_spec_and_status
 from ganger.domain.workloads.jobs.reader import (
     UNKNOWN_CONTROLLER,
     CreationOrder,
@@ -29,7 +29,7 @@ from ganger.domain.workloads.jobs.reader import (
     OperatorStatus,
     PodRole,
 )
-from ganger.domain.workloads.jobs.readers.general import GeneralReader, general_kind
+from ganger.domain.workloads.jobs.readers.general import GeneralReader, declare_generic_job_kind
 from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked_fields
 from ganger.domain.workloads.trimming.declaration import CONDITIONS, ReadKind, fields, merged_fields
 
@@ -41,12 +41,15 @@ class _FoundRole(NamedTuple):
     lacks_replicas: bool
 
 
-class DeclaredReader(JobReader):
-    """Unless its declaration says how a job ends, the status is read as that of an unknown kind is."""
+class JobKindReader(JobReader):
+    """Reads the jobs of a kind that a JobKind document declares.
+
+    Unless the declaration says how a job ends, its status is read like that of an unknown kind.
+    """
 
     def __init__(self, declaration: JobKind, *, is_of_user: bool = False) -> None:
         self.is_of_user = is_of_user
-        self.declaration, spec, kind = declaration, declaration.spec, declaration.job_kind
+        self.declaration, spec, kind = declaration, declaration.spec, declaration.declared_kind
         self.controller, self.name_label = spec.operator or UNKNOWN_CONTROLLER, spec.name_label or ""
         self.managers, self.retries_on_change = spec.managers, spec.retries_on_change
         self.keeps_its_size, self.ends = not spec.resizable, spec.declares_end_states or None
@@ -54,7 +57,7 @@ class DeclaredReader(JobReader):
             self.routine_warning = re.compile(
                 rf"(?:\w+ )?(?:{'|'.join(map(re.escape, spec.harmless_events))})"
             )
-        general = general_kind(kind.name, kind.group)
+        general = declare_generic_job_kind(kind.name, kind.group)
         self._general = None if spec.declares_end_states else GeneralReader(general, self.controller)
         self.has_general_status = self._general is not None
         status = general.kept["status"] if self._general else fields(conditions=CONDITIONS)
@@ -62,19 +65,23 @@ class DeclaredReader(JobReader):
         declared = ReadKind(kind, kept, narrow_status=general.narrow_status if self._general else None)
         self.declared = with_unchecked_fields(declared, *spec.unchecked) if spec.unchecked else declared
 
-    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
-        spec, job, status = self.declaration.spec, Section(manifest), name_spec_and_status(manifest)[2]
-        found, not_found = self._find_roles(job)
-        suspended = _Field.at(job, spec.suspend).path_if_true()
-        manager = _Field.at(job, spec.managed_by).text()
+    def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
+        spec, job, status = (
+            self.declaration.spec,
+            ManifestSection(manifest),
+            name_spec_and_status(manifest)[2],
+        )
+        found_roles, not_found = self._find_roles(job)
+        suspended = _DeclaredField.from_path(job, spec.suspend).path_if_true()
+        manager = _DeclaredField.from_path(job, spec.managed_by).text()
         manager = "" if manager in self.managers else manager
         runs = manager and status.first_true_condition(self.controller, "Running")
-        seconds = None if suspended else _Field.at(job, spec.active_deadline_seconds).number()
-        later = tuple(each.pods.name for each in found if each.declaration.created_later)
+        seconds = None if suspended else _DeclaredField.from_path(job, spec.active_deadline_seconds).number()
+        later = tuple(each.pods.name for each in found_roles if each.declaration.created_later)
         rule = f"the Pods of {' and '.join(later)} are created when the others are ready"
         facts = JobFacts(
-            (*(each.pods for each in found), *([PodRole("main", 0, None)] if not_found else [])),
-            _gang_minimum(_Field.at(job, spec.minimum).number(), found),
+            (*(each.pods for each in found_roles), *([PodRole("main", 0, None)] if not_found else [])),
+            _gang_minimum(_DeclaredField.from_path(job, spec.minimum).number(), found_roles),
             suspended,
             deadline=status.time_after_start(seconds),
             manager=manager,
@@ -86,22 +93,22 @@ class DeclaredReader(JobReader):
                 *(f"the path {path} of its JobKind finds no role in it" for path in not_found),
                 *(
                     f"the path {each.declaration.template} of its JobKind finds nothing in {each.pods.name}"
-                    for each in found
+                    for each in found_roles
                     if each.pods.template is None and each.pods.number
                 ),
             ),
         )
         if self.is_of_user:
-            guessed = (each for each in found if each.lacks_replicas)
+            guessed = (each for each in found_roles if each.lacks_replicas)
             sentence = "The path {} of its JobKind finds nothing in {}, so 1 Pod is assumed."
             assumed = (sentence.format(each.declaration.replicas, each.pods.name) for each in guessed)
             facts = facts._replace(assumed=tuple(assumed))
         if self._general is None:
             return facts._replace(
-                succeeded=self._end_condition(job, spec.succeeded),
-                failed=self._end_condition(job, spec.failed),
+                succeeded=self._find_end_condition(job, spec.succeeded),
+                failed=self._find_end_condition(job, spec.failed),
             )
-        general = self._general.facts({"status": status.fields})
+        general = self._general.parse_job({"status": status.fields})
         said = facts.operator_status or general.operator_status
         return facts._replace(succeeded=general.succeeded, failed=general.failed, operator_status=said)
 
@@ -113,13 +120,13 @@ class DeclaredReader(JobReader):
             raise ValueError("; ".join(facts.unchecked))
         return super().missing_pods(manifest, facts, pods, children)
 
-    def _find_roles(self, job: Section) -> tuple[list[_FoundRole], list[str]]:
+    def _find_roles(self, job: ManifestSection) -> tuple[list[_FoundRole], list[str]]:
         """Return the roles, and the paths that find none. A role belongs to the first path that finds it."""
-        found: dict[tuple[object, ...], _FoundRole] = {}
+        roles: dict[tuple[object, ...], _FoundRole] = {}
         not_found = []
         for role in self.declaration.spec.roles:
             steps = split_path(role.path.removeprefix(ROOT))
-            sections = [each for each in _sections_at(job, steps) if self._is_role(job, each, role)]
+            sections = [each for each in _sections_at(job, steps) if self._counts_as_role(job, each, role)]
             if not sections and role.if_missing == "Invalid":
                 raise ValueError(
                     f"{role.path.lstrip('$.').partition('.*')[0].partition('[')[0]}: Required value"
@@ -127,37 +134,39 @@ class DeclaredReader(JobReader):
             if not sections and role.if_missing == "CannotTell":
                 not_found.append(role.path)
             for section in sections:
-                found.setdefault((*section.path, role.template), self._read_role(job, section, role))
-        if not found and not not_found:
+                roles.setdefault((*section.path, role.template), self._read_role(job, section, role))
+        if not roles and not not_found:
             not_found = [role.path for role in self.declaration.spec.roles]
-        return _roles_with_unique_names(list(found.values())), not_found
+        return _roles_with_unique_names(list(roles.values())), not_found
 
-    def _is_role(self, job: Section, section: Section, role: RoleDeclaration) -> bool:
+    def _counts_as_role(self, job: ManifestSection, section: ManifestSection, role: RoleDeclaration) -> bool:
         """Return False for a role without a template whose absence is no error of the job."""
-        template = _Field.at(section, role.template, job)
+        template = _DeclaredField.from_path(section, role.template, job)
         is_alone = EACH_VALUE not in role.path and role.if_missing == "Skip"
         return not is_alone or template.section.fields.get(template.name) is not None
 
-    def _read_role(self, job: Section, section: Section, role: RoleDeclaration) -> _FoundRole:
+    def _read_role(self, job: ManifestSection, section: ManifestSection, role: RoleDeclaration) -> _FoundRole:
         *_, before, last = ("", *section.path)
         place = f"{before}{last}" if isinstance(last, int) else "main" if last == "spec" else last
-        name = _Field.at(section, role.name, job).text() or str(place).lower()
+        name = _DeclaredField.from_path(section, role.name, job).text() or str(place).lower()
         marks = {role.label: name} if role.label else {}
         labels = {self.name_label: job.at("metadata").text("name")} if self.name_label else {}
-        number = _Field.at(section, role.replicas, job).number()
+        number = _DeclaredField.from_path(section, role.replicas, job).number()
         lacks_replicas = number is None and bool(role.replicas) and role.default_replicas is None
         number = next(each for each in (number, role.default_replicas, 1) if each is not None)
-        template = _Field.at(section, role.template, job)
+        template = _DeclaredField.from_path(section, role.template, job)
         if role.if_missing != "Invalid" and template.section.fields.get(template.name) is None:
             pods = PodRole(name, number, None, (), tuple(marks.items()))
         else:
-            pods = template.section.pod_role(name, number, marks, labels, template.name)
-        return _FoundRole(role, pods, _Field.at(section, role.min_replicas, job).number(), lacks_replicas)
+            pods = template.section.build_pod_role(name, number, marks, labels, template.name)
+        return _FoundRole(
+            role, pods, _DeclaredField.from_path(section, role.min_replicas, job).number(), lacks_replicas
+        )
 
-    def _end_condition(self, job: Section, end: EndDeclaration | None) -> Quoted | None:
+    def _find_end_condition(self, job: ManifestSection, end: EndDeclaration | None) -> Quoted | None:
         if end is None:
             return None
-        status, phase = job.at("status"), _Field.at(job, self.declaration.spec.phase).text()
+        status, phase = job.at("status"), _DeclaredField.from_path(job, self.declaration.spec.phase).text()
         by_phase = (
             status.quote_status(self.controller, phase, status.text("message"))
             if phase in end.phases
@@ -166,20 +175,23 @@ class DeclaredReader(JobReader):
         return status.first_true_condition(self.controller, *end.conditions) or by_phase
 
 
-class _Field(NamedTuple):
+class _DeclaredField(NamedTuple):
     """The field `name` of `section`. An empty path leads to one that is never set."""
 
-    section: Section
+    section: ManifestSection
     name: str
 
     @classmethod
-    def at(cls, start: Section, path: str, job: Section | None = None) -> "_Field":
+    def from_path(
+        cls, start: ManifestSection, path: str, job: ManifestSection | None = None
+    ) -> "_DeclaredField":
         if not path:
-            return cls(Section({}), "")
+            return cls(ManifestSection({}), "")
         if path == ITSELF:
             name: Any = start.path[-1]  # the index of an item works as a key, too
             return cls(
-                Section({name: start.fields if "spec" in start.fields else None}, start.path[:-1]), name
+                ManifestSection({name: start.fields if "spec" in start.fields else None}, start.path[:-1]),
+                name,
             )
         *above, name = split_path(path.removeprefix(ROOT))
         return cls((job if job and path.startswith(ROOT) else start).at(*above), name)
@@ -194,7 +206,7 @@ class _Field(NamedTuple):
         return self.section.path_if_true(self.name)
 
 
-def _sections_at(start: Section, steps: Sequence[str]) -> Iterator[Section]:
+def _sections_at(start: ManifestSection, steps: Sequence[str]) -> Iterator[ManifestSection]:
     """Yield the objects that a path finds: the values of a map by their keys, and a list in its order."""
     if not steps:
         yield start

@@ -9,7 +9,7 @@ from typing import Any, ClassVar, Final
 
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.manifests import Section, name_spec_and_status
+from ganger.domain.workloads.jobs.manifests import ManifestSection, name_spec_and_status
 from ganger.domain.workloads.jobs.reader import (
     UNKNOWN_CONTROLLER,
     JobChild,
@@ -20,11 +20,11 @@ from ganger.domain.workloads.jobs.reader import (
     PodRole,
     is_active,
 )
-from ganger.domain.workloads.trimming.declaration import CONDITIONS, ReadKind, Value, fields
+from ganger.domain.workloads.trimming.declaration import CONDITIONS, FieldContent, ReadKind, fields
 
 _RETAINED_FIELDS: Final = fields(
     spec=fields("suspend", runPolicy=fields("suspend")),
-    status=fields("phase state reason", message=Value.TEXT, conditions=CONDITIONS),
+    status=fields("phase state reason", message=FieldContent.TEXT, conditions=CONDITIONS),
 )
 _SUCCEEDED: Final = ("Succeeded", "Complete", "Completed")
 _FAILED: Final = ("Failed", "Error")
@@ -33,15 +33,15 @@ _READY_CONDITIONS: Final = ("Ready", "Available")
 _FAULT: Final = re.compile(r"(?<!No)(?<!Not)(?:Fail|Error|Invalid|Stalled)")
 
 
-def _without_nested_state(status: dict[str, Any]) -> dict[str, Any]:
+def _without_non_string_state(status: dict[str, Any]) -> dict[str, Any]:
     """Drop `state` unless it is a string: many kinds have an object there, which may contain anything."""
     return {name: value for name, value in status.items() if name != "state" or isinstance(value, str)}
 
 
-def general_kind(name: str, group: str, version: str = "") -> ReadKind:
+def declare_generic_job_kind(name: str, group: str, version: str = "") -> ReadKind:
     """The declaration of a kind that `GeneralReader` reads. Without a `version`, it reads any."""
     kind = Kind(name=name, group=group, versions=(version,), plural=f"{name.lower()}s")
-    return ReadKind(kind, _RETAINED_FIELDS, narrow_status=_without_nested_state)
+    return ReadKind(kind, _RETAINED_FIELDS, narrow_status=_without_non_string_state)
 
 
 class GeneralReader(JobReader):
@@ -51,7 +51,7 @@ class GeneralReader(JobReader):
     def __init__(self, declared: ReadKind, controller: str = UNKNOWN_CONTROLLER) -> None:
         self.declared, self.controller = declared, controller
 
-    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
+    def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         _, spec, status = name_spec_and_status(manifest)
         phase = (status.text("phase") or status.text("state")).capitalize()
         phase_report = status.quote_status(
@@ -78,11 +78,11 @@ class GeneralReader(JobReader):
             unchecked=(self.unknown_pods,),
         )
 
-    def has_made_nothing(self, manifest: Mapping[str, Any]) -> bool:
-        """Whether its status shows that it has made nothing, not even a child that was not read."""
+    def has_created_no_children(self, manifest: Mapping[str, Any]) -> bool:
+        """Whether the job's status shows that it has created no child, not even an unread one."""
         return False
 
-    def _operator_status(self, status: Section) -> OperatorStatus | None:
+    def _operator_status(self, status: ManifestSection) -> OperatorStatus | None:
         """Return a condition that reports a fault; else one which reports that the job is not ready."""
         unready = None
         for each in status.items_of("conditions"):
@@ -103,7 +103,7 @@ class GeneralReader(JobReader):
     ) -> Sequence[PodRole] | None:
         """Return what its children lack. An empty result counts only if they have all its active Pods."""
         is_known = facts.roles and all(role.template for role in facts.roles)
-        if is_known and not children and self.has_made_nothing(manifest):
+        if is_known and not children and self.has_created_no_children(manifest):
             return super().missing_pods(manifest, facts, pods, children)
         lacking = [role._replace(path=()) for child in children for role in child.missing or ()]
         counted = sum(is_active(pod) for child in children if child.missing is not None for pod in child.pods)

@@ -6,10 +6,10 @@ from typing import Any, Final
 from ganger.domain.kube.job_indexes import JOB_NAME
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.manifests import Section, name_spec_and_status
+from ganger.domain.workloads.jobs.manifests import ManifestSection, name_spec_and_status
 from ganger.domain.workloads.jobs.reader import (
     CreationOrder,
-    ExclusiveDomains,
+    ExclusivePlacement,
     JobChild,
     JobFacts,
     JobReader,
@@ -40,7 +40,7 @@ UNCHECKED_PATHS: Final = (".spec.volumeClaimPolicies", ".spec.replicatedJobs[*].
 
 
 class JobSetReader(JobReader):
-    """A replicated job that waits until another is complete is not wanted before that."""
+    """Reads a JobSet. A replicated job that waits until another is complete is not wanted before."""
 
     declared = with_unchecked_fields(
         ReadKind(
@@ -77,7 +77,7 @@ class JobSetReader(JobReader):
     is_managed_by_kueue = True
     returns_quota_early = True
 
-    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
+    def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         name, spec, status = name_spec_and_status(manifest)
         replicated, succeeded = spec.required_items("replicatedJobs"), _succeeded_job_counts(status)
         left = {
@@ -94,19 +94,21 @@ class JobSetReader(JobReader):
             if jobs < left[role] and parallel_pod_count(job):
                 unchecked.append(f"its replicated job {role} begins later (dependsOn), and was not checked")
             begun += jobs + succeeded.get(role, 0)
-            pods = job.pod_role(
+            pods = job.build_pod_role(
                 role, jobs * parallel_pod_count(job), {_REPLICATED_JOB: role}, {JOB_SET_NAME: name}
             )
             pods = pods._replace(naming=_pod_naming(f"{name}-{role}-{{unit}}", job))
-            if topology := _exclusive_topology(Section(manifest), each):
-                domains = ExclusiveDomains(
+            if topology := _exclusive_topology(ManifestSection(manifest), each):
+                domains = ExclusivePlacement(
                     topology, _JOB_KEY, "Job", parallel_pod_count(job), f"{name}-{role}", _PRIORITY
                 )
                 pods = pods._replace(domains=domains)
-            if any(BY_NODE_SELECTOR in notes.fields for notes in _annotations_of(Section(manifest), each)):
+            if any(
+                BY_NODE_SELECTOR in notes.fields for notes in _annotations_of(ManifestSection(manifest), each)
+            ):
                 unchecked.append(f"the nodes that its annotation {BY_NODE_SELECTOR} selects were not checked")
             roles.append(pods)
-        manager = spec.other_manager(*self.managers)
+        manager = spec.unusual_managed_by(*self.managers)
         ready = sum(each.number("ready", 0) for each in status.items_of("replicatedJobsStatus"))
         runs = manager and 0 < begun - sum(succeeded.values()) <= ready
         return JobFacts(
@@ -118,7 +120,7 @@ class JobSetReader(JobReader):
             operator_status=OperatorStatus(OperatorProgress.RUNS, "its status counts all its Jobs as ready")
             if runs
             else None,
-            order=_creation_order(Section(manifest), replicated),
+            order=_creation_order(ManifestSection(manifest), replicated),
             restarts=status.number("restarts", 0) < spec.at("failurePolicy").number("maxRestarts", 0),
             makes={"Job.batch": begun},
             unchecked=tuple(unchecked),
@@ -137,41 +139,43 @@ class JobSetReader(JobReader):
     ) -> Sequence[PodRole]:
         """Count the missing Pods by Job, named `JOBSET-ROLE-INDEX`. A Job that was read knows best."""
         name, spec, status = name_spec_and_status(manifest)
-        found = []
+        missing = []
         for each, role in zip(spec.items_of("replicatedJobs"), facts.roles, strict=True):
             job, prefix = each.at("template", "spec"), f"{name}-{role.name}"
-            made = [child for child in children if child.part.ref.name.rpartition("-")[0] == prefix]
-            number = sum(_missing_pods_of_job(job, child) for child in made)
+            role_jobs = [child for child in children if child.part.ref.name.rpartition("-")[0] == prefix]
+            number = sum(_missing_pods_of_job(job, child) for child in role_jobs)
             if role.number:
                 unseen = max(
                     0,
                     _succeeded_job_counts(status).get(role.name, 0)
-                    - sum(_is_job_done(job, child) for child in made),
+                    - sum(_is_job_done(job, child) for child in role_jobs),
                 )
-                number += max(0, each.number("replicas", 1) - len(made) - unseen) * parallel_pod_count(job)
+                number += max(0, each.number("replicas", 1) - len(role_jobs) - unseen) * parallel_pod_count(
+                    job
+                )
             begun = (
-                tuple((_job_key_label(child), _missing_pods_of_job(job, child)) for child in made)
+                tuple((_job_key_label(child), _missing_pods_of_job(job, child)) for child in role_jobs)
                 if role.domains
                 else ()
             )
             domains = role.domains and role.domains._replace(begun=begun)
-            found.append(role._replace(number=number, domains=domains))
-        return found
+            missing.append(role._replace(number=number, domains=domains))
+        return missing
 
 
-def is_refusal_of_follower(message: str) -> bool:
+def is_follower_pod_refusal(message: str) -> bool:
     """Whether JobSet's webhook only waits for the first Pod of a Job. Source: JobSet 0.12, pod_webhook.go."""
     return "follower pod node selector" in message or "leader pod not yet scheduled" in message
 
 
-def _pod_naming(name: str, job: Section) -> PodNaming:
+def _pod_naming(name: str, job: ManifestSection) -> PodNaming:
     """Return how the Pods of the Jobs `name` are named and labelled. They are indexed by default."""
     naming = job_pod_naming(name, is_indexed=job.text("completionMode") != "NonIndexed")
     of_job = (JOB_NAME, name), ("job-name", name), ("jobset.sigs.k8s.io/job-index", "{unit}")
     return naming._replace(labels=(*of_job, *naming.labels), size=parallel_pod_count(job))
 
 
-def _creation_order(whole: Section, replicated: Sequence[Section]) -> CreationOrder | None:
+def _creation_order(whole: ManifestSection, replicated: Sequence[ManifestSection]) -> CreationOrder | None:
     rule = "each replicated job is created when those before it are ready"
     if later := tuple(each.text("name") for each in replicated if each.items_of("dependsOn")):
         return CreationOrder(f"{rule} (dependsOn)", later, "without dependsOn")
@@ -183,7 +187,7 @@ def _creation_order(whole: Section, replicated: Sequence[Section]) -> CreationOr
     return CreationOrder(FOLLOWERS, later, way_out, needs_only_node=True) if later else None
 
 
-def _exclusive_topology(whole: Section, replicated: Section) -> str:
+def _exclusive_topology(whole: ManifestSection, replicated: ManifestSection) -> str:
     """The label of nodes by which JobSet's webhook separates these Jobs; empty if it does not."""
     places = _annotations_of(whole, replicated)
     if any(BY_NODE_SELECTOR in each.fields for each in places):
@@ -191,7 +195,9 @@ def _exclusive_topology(whole: Section, replicated: Section) -> str:
     return next(filter(None, (each.text(EXCLUSIVE_JOBS) for each in places)), "")
 
 
-def _annotations_of(whole: Section, replicated: Section) -> tuple[Section, Section]:
+def _annotations_of(
+    whole: ManifestSection, replicated: ManifestSection
+) -> tuple[ManifestSection, ManifestSection]:
     return replicated.at("template", "metadata", "annotations"), whole.at("metadata", "annotations")
 
 
@@ -200,14 +206,13 @@ def _job_key_label(job: JobChild) -> str:
     return next(keys, job.part.ref.name)
 
 
-def _succeeded_job_counts(status: Section) -> dict[str, int]:
-    """Return the number of Jobs that have succeeded, for each replicated job."""
+def _succeeded_job_counts(status: ManifestSection) -> dict[str, int]:
     return {
         each.text("name"): each.number("succeeded", 0) for each in status.items_of("replicatedJobsStatus")
     }
 
 
-def _missing_pods_of_job(job: Section, child: JobChild) -> int:
+def _missing_pods_of_job(job: ManifestSection, child: JobChild) -> int:
     """Count the Pods that a Job lacks. A failed Job is made again, unless the JobSet fails with it."""
     if child.part.facts is not None and child.part.facts.failed is not None:
         return parallel_pod_count(job)
@@ -218,5 +223,5 @@ def _missing_pods_of_job(job: Section, child: JobChild) -> int:
     )
 
 
-def _is_job_done(job: Section, child: JobChild) -> bool:
+def _is_job_done(job: ManifestSection, child: JobChild) -> bool:
     return not _missing_pods_of_job(job, child) and not any(map(is_active, child.pods))

@@ -11,10 +11,10 @@ from typing import Any, Final
 import msgspec
 
 from ganger.domain.workloads.jobs.job_kind import JobKind, read_job_kind
-from ganger.domain.workloads.jobs.manifests import Section
-from ganger.domain.workloads.jobs.operators import Operator
+from ganger.domain.workloads.jobs.manifests import ManifestSection
+from ganger.domain.workloads.jobs.operators import OperatorSignature
 from ganger.domain.workloads.jobs.reader import CreationOrder, JobFacts
-from ganger.domain.workloads.jobs.readers.declared import DeclaredReader
+from ganger.domain.workloads.jobs.readers.declared import JobKindReader
 from ganger.domain.workloads.trimming.declaration import fields, merged_fields
 
 _LAUNCHER_LAST: Final = CreationOrder(
@@ -22,8 +22,8 @@ _LAUNCHER_LAST: Final = CreationOrder(
 )
 
 
-class MPIJobReader(DeclaredReader):
-    """Its launcher is a Job, and may wait for the workers."""
+class MPIJobReader(JobKindReader):
+    """Reads an MPIJob, whose launcher is a Job and may wait for the workers."""
 
     child_names = (("Job", "(.+)-launcher"),)
     is_managed_by_kueue = True
@@ -33,19 +33,21 @@ class MPIJobReader(DeclaredReader):
         kept = merged_fields(self.declared.kept, fields(spec=fields("launcherCreationPolicy")))
         self.declared = self.declared._replace(kept=kept)
 
-    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
-        waits = Section(manifest).at("spec").text("launcherCreationPolicy") == "WaitForWorkersReady"
-        return super().facts(manifest)._replace(order=_LAUNCHER_LAST if waits else None)
+    def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
+        waits = ManifestSection(manifest).at("spec").text("launcherCreationPolicy") == "WaitForWorkersReady"
+        return super().parse_job(manifest)._replace(order=_LAUNCHER_LAST if waits else None)
 
-    def operator(self, manifest: Mapping[str, Any] | None) -> Operator | None:
+    def operator_signature(self, manifest: Mapping[str, Any] | None) -> OperatorSignature | None:
         """Return either operator for version v1, since the training-operator runs those MPIJobs too."""
         is_v1 = (manifest or {}).get("apiVersion") == "kubeflow.org/v1"
-        return Operator("(?:mpi|training)-operator") if is_v1 else super().operator(manifest)
+        return (
+            OperatorSignature("(?:mpi|training)-operator") if is_v1 else super().operator_signature(manifest)
+        )
 
 
 _DOCUMENTS: Final = msgspec.json.decode(pkgutil.get_data(__name__, "kubeflow_kinds.json") or b"")["items"]
 
 KUBEFLOW_READERS: Final = tuple(
-    (MPIJobReader if each.spec.kind == "MPIJob" else DeclaredReader)(each)
+    (MPIJobReader if each.spec.kind == "MPIJob" else JobKindReader)(each)
     for each in map(read_job_kind, _DOCUMENTS)
 )

@@ -6,10 +6,10 @@ from typing import Any, Final
 
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.manifests import Section, name_spec_and_status
+from ganger.domain.workloads.jobs.manifests import ManifestSection, name_spec_and_status
 from ganger.domain.workloads.jobs.reader import (
     CreationOrder,
-    ExclusiveDomains,
+    ExclusivePlacement,
     JobChild,
     JobFacts,
     JobReader,
@@ -20,7 +20,7 @@ from ganger.domain.workloads.jobs.reader import (
     is_active,
 )
 from ganger.domain.workloads.jobs.readers.apps import CLAIM_TEMPLATES, with_claim_templates
-from ganger.domain.workloads.trimming.declaration import CONDITIONS, ReadKind, Value, fields
+from ganger.domain.workloads.trimming.declaration import CONDITIONS, FieldContent, ReadKind, fields
 
 LEADER_WORKER_SET_NAME: Final = "leaderworkerset.sigs.k8s.io/name"
 _LEADER: Final = "leaderworkerset.sigs.k8s.io/worker-index", "0"
@@ -57,8 +57,8 @@ class LeaderWorkerSetReader(JobReader):
                 "replicas startupPolicy",
                 leaderWorkerTemplate=fields(
                     "size",
-                    leaderTemplate=Value.POD_TEMPLATE,
-                    workerTemplate=Value.POD_TEMPLATE,
+                    leaderTemplate=FieldContent.POD_TEMPLATE,
+                    workerTemplate=FieldContent.POD_TEMPLATE,
                     volumeClaimTemplates=CLAIM_TEMPLATES,
                 ),
             ),
@@ -73,29 +73,31 @@ class LeaderWorkerSetReader(JobReader):
     rolls_out = True
     is_managed_by_kueue = True
 
-    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
+    def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         name, spec, status = name_spec_and_status(manifest)
         group, replicas = spec.at("leaderWorkerTemplate"), spec.number("replicas", 1)
         labels, workers = {LEADER_WORKER_SET_NAME: name}, max(0, group.number("size", 1) - 1)
         of_leader = "leaderTemplate" if "leaderTemplate" in group.fields else "workerTemplate"
         unready = "by its status, some of its groups are not ready"
-        said = status.first_true_condition(self.controller, "Progressing")
-        leader = group.pod_role("leader", replicas, dict([_LEADER]), labels, of_leader)
-        worker = group.pod_role("worker", replicas * workers, {}, labels, "workerTemplate")
+        progressing = status.first_true_condition(self.controller, "Progressing")
+        leader = group.build_pod_role("leader", replicas, dict([_LEADER]), labels, of_leader)
+        worker = group.build_pod_role("worker", replicas * workers, {}, labels, "workerTemplate")
         of_workers = PodNaming(f"{name}-{{unit}}-{{index}}", (_GROUP, (_LEADER[0], "{index}")), workers, 1)
-        leader = _with_group_additions(leader, group, PodNaming(f"{name}-{{unit}}", (_GROUP,), 1))
-        worker = _with_group_additions(worker, group, of_workers)
-        notes = Section(manifest).at("metadata", "annotations")
+        leader = _with_claims_and_group_size(leader, group, PodNaming(f"{name}-{{unit}}", (_GROUP,), 1))
+        worker = _with_claims_and_group_size(worker, group, of_workers)
+        notes = ManifestSection(manifest).at("metadata", "annotations")
         by_subgroups = (f"its annotation {_EXCLUSIVE_SUBGROUPS} was not checked",)
         if topology := notes.text(EXCLUSIVE_GROUPS):
-            leader = leader._replace(domains=ExclusiveDomains(topology, _GROUP_KEY, "group", 1, name))
-            worker = worker._replace(domains=ExclusiveDomains(topology, _GROUP_KEY, "group", workers, name))
+            leader = leader._replace(domains=ExclusivePlacement(topology, _GROUP_KEY, "group", 1, name))
+            worker = worker._replace(domains=ExclusivePlacement(topology, _GROUP_KEY, "group", workers, name))
         return JobFacts(
             (leader, worker),
             zero=spec.path_if_zero("replicas"),
-            order=_creation_order(Section(manifest)),
+            order=_creation_order(ManifestSection(manifest)),
             enough_to_work=1 + workers,
-            operator_status=None if said is None else OperatorStatus(OperatorProgress.UNREADY, unready, said),
+            operator_status=None
+            if progressing is None
+            else OperatorStatus(OperatorProgress.UNREADY, unready, progressing),
             unchecked=by_subgroups if _EXCLUSIVE_SUBGROUPS in notes.fields else (),
             makes={"StatefulSet.apps": 1 + (replicas if workers else 0)},
         )
@@ -123,9 +125,9 @@ class LeaderWorkerSetReader(JobReader):
         ]
 
 
-def _with_group_additions(role: PodRole, group: Section, naming: PodNaming) -> PodRole:
+def _with_claims_and_group_size(role: PodRole, group: ManifestSection, naming: PodNaming) -> PodRole:
     """Add what the controller gives each Pod of a `group`: its claims, and the size of the group."""
-    template = Section(role.template or {}, role.path)
+    template = ManifestSection(role.template or {}, role.path)
     notes = {**template.at("metadata", "annotations").fields, _SIZE: str(group.number("size", 1))}
     metadata = {**template.at("metadata").fields, "annotations": notes}
     return with_claim_templates(
@@ -133,7 +135,7 @@ def _with_group_additions(role: PodRole, group: Section, naming: PodNaming) -> P
     )
 
 
-def _creation_order(whole: Section) -> CreationOrder | None:
+def _creation_order(whole: ManifestSection) -> CreationOrder | None:
     """Return when workers are created, if only after their leader. Source: LWS 0.10, pod_controller.go."""
     is_exclusive = EXCLUSIVE_GROUPS in whole.at("metadata", "annotations").fields
     if whole.at("spec").text("startupPolicy") != "LeaderReady":

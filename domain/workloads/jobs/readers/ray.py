@@ -8,7 +8,7 @@ from ganger.domain.errors import FieldError
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.manifests import Section, format_path, name_spec_and_status
+from ganger.domain.workloads.jobs.manifests import ManifestSection, format_path, name_spec_and_status
 from ganger.domain.workloads.jobs.reader import (
     CreationOrder,
     JobChild,
@@ -20,10 +20,16 @@ from ganger.domain.workloads.jobs.reader import (
     is_active,
     unfilled_roles,
 )
-from ganger.domain.workloads.jobs.readers.general import GeneralReader, general_kind
+from ganger.domain.workloads.jobs.readers.general import GeneralReader, declare_generic_job_kind
 from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked_fields
 from ganger.domain.workloads.read_kinds.pod_templates import SECURITY_CONTEXT
-from ganger.domain.workloads.trimming.declaration import CONDITIONS, MAX_POD_SETS, ReadKind, Value, fields
+from ganger.domain.workloads.trimming.declaration import (
+    CONDITIONS,
+    MAX_POD_SETS,
+    FieldContent,
+    ReadKind,
+    fields,
+)
 
 _OPERATOR: Final = "ray.io/kuberay-operator"
 _ORIGIN: Final = "ray.io/originated-from-cr-name"
@@ -33,11 +39,12 @@ _CLUSTER_SPEC: Final = fields(
     "suspend enableInTreeAutoscaling",
     "managedBy",
     autoscalerOptions=fields(
-        resources=fields(requests=Value.AMOUNTS, limits=Value.AMOUNTS), securityContext=SECURITY_CONTEXT
+        resources=fields(requests=FieldContent.AMOUNTS, limits=FieldContent.AMOUNTS),
+        securityContext=SECURITY_CONTEXT,
     ),
-    headGroupSpec=fields(template=Value.POD_TEMPLATE),
+    headGroupSpec=fields(template=FieldContent.POD_TEMPLATE),
     workerGroupSpecs=fields(
-        "replicas minReplicas maxReplicas numOfHosts suspend", "groupName", template=Value.POD_TEMPLATE
+        "replicas minReplicas maxReplicas numOfHosts suspend", "groupName", template=FieldContent.POD_TEMPLATE
     ),
 )
 
@@ -73,12 +80,12 @@ def _unchecked_paths_below(cluster: str) -> list[str]:
 
 def _ray_container_fields(role: PodRole, *names: str) -> dict[str, Any]:
     """Return these fields of the container that runs Ray, which is the first."""
-    first = Section(role.template or {}).at("spec").items_of("containers")[0].fields
+    first = ManifestSection(role.template or {}).at("spec").items_of("containers")[0].fields
     return {name: first[name] for name in names if name in first}
 
 
 def _with_container(role: PodRole, container: Mapping[str, Any], field: str = "containers") -> PodRole:
-    spec = Section(role.template or {}, role.path).at("spec")
+    spec = ManifestSection(role.template or {}, role.path).at("spec")
     containers = [
         *(each.fields for each in spec.items_of(field)),
         {**_ray_container_fields(role, "image"), **container},
@@ -86,9 +93,9 @@ def _with_container(role: PodRole, container: Mapping[str, Any], field: str = "c
     return role._replace(template={**(role.template or {}), "spec": {**spec.fields, field: containers}})
 
 
-def _cluster_roles(spec: Section, labels: Mapping[str, str]) -> tuple[PodRole, ...]:
+def _cluster_roles(spec: ManifestSection, labels: Mapping[str, str]) -> tuple[PodRole, ...]:
     """Return the head and the worker groups, whose replicas the operator clamps to their bounds."""
-    head = spec.at("headGroupSpec").pod_role("head", 1, {_NODE_TYPE: "head"}, labels)
+    head = spec.at("headGroupSpec").build_pod_role("head", 1, {_NODE_TYPE: "head"}, labels)
     if spec.path_if_true("enableInTreeAutoscaling"):
         options = spec.at("autoscalerOptions")
         own = {
@@ -104,14 +111,17 @@ def _cluster_roles(spec: Section, labels: Mapping[str, str]) -> tuple[PodRole, .
             0 if group.path_if_true("suspend") else min(replicas, group.number("maxReplicas", replicas))
         )
         name, number = group.text("groupName"), replicas * group.number("numOfHosts", 1)
-        role = group.pod_role(name, number, {"ray.io/group": name}, {**labels, _NODE_TYPE: "worker"})
+        role = group.build_pod_role(name, number, {"ray.io/group": name}, {**labels, _NODE_TYPE: "worker"})
         waiting = {**_WAIT_FOR_HEAD, **_ray_container_fields(role, "securityContext")}
         roles.append(_with_container(role, waiting, "initContainers"))
     return tuple(roles)
 
 
-def _ray_job_roles(spec: Section, status: Section) -> tuple[PodRole, ...]:
-    """Return the roles. An API server defaults the mode, so with a status it lacks only if trimmed."""
+def _ray_job_roles(spec: ManifestSection, status: ManifestSection) -> tuple[PodRole, ...]:
+    """Return the head, workers and submitter of a RayJob.
+
+    An API server defaults the mode, so a job with a status lacks the mode only if it was trimmed.
+    """
     if "rayClusterSpec" not in spec.fields:
         return ()
     head, *workers = _cluster_roles(spec.at("rayClusterSpec"), {})
@@ -121,12 +131,12 @@ def _ray_job_roles(spec: Section, status: Section) -> tuple[PodRole, ...]:
     if mode != "K8sJobMode":
         return head, *workers
     if spec.at("submitterPodTemplate").fields:
-        return head, *workers, spec.pod_role(_SUBMITTER, 1, {}, {}, "submitterPodTemplate")
+        return head, *workers, spec.build_pod_role(_SUBMITTER, 1, {}, {}, "submitterPodTemplate")
     default = {"containers": [{**_ray_container_fields(head, "image"), **_SUBMIT}], "restartPolicy": "Never"}
     return head, *workers, PodRole(_SUBMITTER, 1, {"spec": default})
 
 
-def _autoscaled_group_clauses(spec: Section) -> tuple[str, ...]:
+def _autoscaled_group_clauses(spec: ManifestSection) -> tuple[str, ...]:
     """Return a clause for each group of a cluster that has no Pod until the autoscaler adds one."""
     groups = spec.items_of("workerGroupSpecs") if spec.path_if_true("enableInTreeAutoscaling") else ()
     return tuple(
@@ -137,15 +147,15 @@ def _autoscaled_group_clauses(spec: Section) -> tuple[str, ...]:
     )
 
 
-def _minimum_pod_count(spec: Section) -> int:
+def _minimum_pod_count(spec: ManifestSection) -> int:
     """The head, and the workers below which no autoscaler goes."""
     groups = (each for each in spec.items_of("workerGroupSpecs") if not each.path_if_true("suspend"))
     return 1 + sum(each.number("minReplicas", 0) * each.number("numOfHosts", 1) for each in groups)
 
 
-def _kueue_cluster_errors(manifest: Mapping[str, Any], *path: str) -> Iterator[FieldError]:
+def _kueue_errors_for_ray_cluster(manifest: Mapping[str, Any], *path: str) -> Iterator[FieldError]:
     """Yield what Kueue refuses of the cluster at `path`. Source: Kueue 0.19, raycluster/common.go."""
-    spec, notes = Section(manifest).at(*path), Section(manifest).at("metadata", "annotations")
+    spec, notes = ManifestSection(manifest).at(*path), ManifestSection(manifest).at("metadata", "annotations")
     if (scaled := spec.path_if_true("enableInTreeAutoscaling")) and notes.fields.get(_ELASTIC) != "true":
         rule = f'Kueue allows it only in an elastic job, which has the annotation {_ELASTIC}: "true"'
         yield faults.invalid(format_path(scaled), True, rule)
@@ -178,7 +188,7 @@ def _ray_job_status(manifest: Mapping[str, Any]) -> OperatorStatus | None:
         return None
     meaning = "it is Initializing, and is submitted only when all Pods of its RayCluster are ready"
     if cluster and "rayClusterSpec" not in spec.fields:
-        namespace = Section(manifest).at("metadata").text("namespace")
+        namespace = ManifestSection(manifest).at("metadata").text("namespace")
         return OperatorStatus(OperatorProgress.WAITS, meaning, awaited=Ref("RayCluster", namespace, cluster))
     return OperatorStatus(OperatorProgress.WAITS_FOR_READY, meaning)
 
@@ -198,24 +208,24 @@ class RayClusterReader(JobReader):
     replaces_succeeded = True
     ends = False
 
-    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
+    def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         name, spec, _ = name_spec_and_status(manifest)
         roles = _cluster_roles(spec, {self.name_label: name})
         return JobFacts(
             roles,
             suspended=spec.path_if_true("suspend"),
-            manager=spec.other_manager(_OPERATOR),
+            manager=spec.unusual_managed_by(_OPERATOR),
             is_autoscaled=bool(spec.path_if_true("enableInTreeAutoscaling")),
             unchecked=_autoscaled_group_clauses(spec),
             enough_to_work=_minimum_pod_count(spec),
         )
 
     def kueue_webhook_errors(self, manifest: Mapping[str, Any], queue: str) -> Iterator[FieldError]:
-        yield from _kueue_cluster_errors(manifest, "spec") if queue else ()
+        yield from _kueue_errors_for_ray_cluster(manifest, "spec") if queue else ()
 
 
 class RayServiceReader(GeneralReader):
-    """Until it has made a RayCluster, it wants the Pods of `rayClusterConfig`."""
+    """Reads a RayService. Until it has made a RayCluster, it wants the Pods of `rayClusterConfig`."""
 
     name_label = _ORIGIN
     is_managed_by_kueue = True
@@ -225,21 +235,24 @@ class RayServiceReader(GeneralReader):
             spec=fields("suspend", rayClusterConfig=_CLUSTER_SPEC),
             status=fields("serviceStatus", conditions=CONDITIONS),
         )
-        declared = general_kind("RayService", "ray.io", "v1")._replace(kept=kept)
+        declared = declare_generic_job_kind("RayService", "ray.io", "v1")._replace(kept=kept)
         super().__init__(
             with_unchecked_fields(declared, *_unchecked_paths_below(".spec.rayClusterConfig")),
             "kuberay-operator",
         )
 
-    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
-        """Parse it. Kueue suspends `rayClusterConfig`; later, only the RayCluster shows a suspension."""
-        general, cluster = super().facts(manifest), Section(manifest).at("spec", "rayClusterConfig")
+    def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
+        """Parse a RayService. Kueue suspends `rayClusterConfig`; later, only the RayCluster shows it."""
+        general, cluster = (
+            super().parse_job(manifest),
+            ManifestSection(manifest).at("spec", "rayClusterConfig"),
+        )
         if not cluster.fields:
             return general
         return general._replace(
             roles=_cluster_roles(cluster, {}),
             suspended=general.suspended
-            or (cluster.path_if_true("suspend") if self.has_made_nothing(manifest) else ()),
+            or (cluster.path_if_true("suspend") if self.has_created_no_children(manifest) else ()),
             is_autoscaled=bool(cluster.path_if_true("enableInTreeAutoscaling")),
             makes={"RayCluster.ray.io": 1},
             unchecked=_autoscaled_group_clauses(cluster),
@@ -247,9 +260,9 @@ class RayServiceReader(GeneralReader):
         )
 
     def kueue_webhook_errors(self, manifest: Mapping[str, Any], queue: str) -> Iterator[FieldError]:
-        yield from _kueue_cluster_errors(manifest, "spec", "rayClusterConfig") if queue else ()
+        yield from _kueue_errors_for_ray_cluster(manifest, "spec", "rayClusterConfig") if queue else ()
 
-    def has_made_nothing(self, manifest: Mapping[str, Any]) -> bool:
+    def has_created_no_children(self, manifest: Mapping[str, Any]) -> bool:
         status = name_spec_and_status(manifest)[2]
         return not (status.items_of("conditions") or status.text("serviceStatus"))
 
@@ -263,12 +276,12 @@ class RayJobReader(JobReader):
                     "suspend activeDeadlineSeconds submissionMode",
                     "managedBy",
                     rayClusterSpec=_CLUSTER_SPEC,
-                    submitterPodTemplate=Value.POD_TEMPLATE,
+                    submitterPodTemplate=FieldContent.POD_TEMPLATE,
                 ),
                 status=fields(
                     "jobStatus jobDeploymentStatus reason startTime endTime",
                     "rayClusterName",
-                    message=Value.TEXT,
+                    message=FieldContent.TEXT,
                 ),
             ),
         ),
@@ -282,7 +295,7 @@ class RayJobReader(JobReader):
     keeps_its_size = True
     ends = True
 
-    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
+    def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         """Parse a RayJob. One that selects an existing cluster has no role."""
         _, spec, status = name_spec_and_status(manifest)
         phase, suspended = status.text("jobDeploymentStatus"), spec.path_if_true("suspend")
@@ -308,18 +321,18 @@ class RayJobReader(JobReader):
             deadline=None
             if suspended
             else status.time_after_start(spec.number("activeDeadlineSeconds", None)),
-            manager=spec.other_manager(_OPERATOR),
+            manager=spec.unusual_managed_by(_OPERATOR),
             unchecked=_autoscaled_group_clauses(spec.at("rayClusterSpec")) if roles else (_ON_OTHER_CLUSTER,),
         )
 
     def kueue_webhook_errors(self, manifest: Mapping[str, Any], queue: str) -> Iterator[FieldError]:
-        """Source: Kueue 0.19, rayjob_webhook.go."""
-        spec = Section(manifest).at("spec")
+        """Yield what Kueue's webhook refuses in a RayJob. Source: Kueue 0.19, rayjob_webhook.go."""
+        spec = ManifestSection(manifest).at("spec")
         if not (queue and spec.at("rayClusterSpec").fields):
             return
         if spec.fields.get("clusterSelector"):
             yield faults.forbidden("spec.clusterSelector", "Kueue does not allow it beside rayClusterSpec")
-        yield from _kueue_cluster_errors(manifest, "spec", "rayClusterSpec")
+        yield from _kueue_errors_for_ray_cluster(manifest, "spec", "rayClusterSpec")
         if not spec.path_if_true("shutdownAfterJobFinishes"):
             rule = "must be true in a queue of Kueue, since the RayCluster would keep its quota after the job"
             yield faults.invalid("spec.shutdownAfterJobFinishes", False, rule)

@@ -10,7 +10,7 @@ from typing import Any, Final
 import msgspec
 
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.workloads.jobs.manifests import Section, name_spec_and_status
+from ganger.domain.workloads.jobs.manifests import ManifestSection, name_spec_and_status
 from ganger.domain.workloads.jobs.reader import (
     CreationOrder,
     JobFacts,
@@ -21,7 +21,7 @@ from ganger.domain.workloads.jobs.reader import (
 )
 from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked_fields
 from ganger.domain.workloads.read_kinds.pod_templates import SECURITY_CONTEXT
-from ganger.domain.workloads.trimming.declaration import ReadKind, Value, fields
+from ganger.domain.workloads.trimming.declaration import FieldContent, ReadKind, fields
 
 # Of `sparkConf`, only the properties that decide the Pods are read. Others can be secrets.
 # Sources: Spark's Config.scala for Kubernetes, and spark-operator 2, submission.go. The operator passes the
@@ -63,15 +63,15 @@ _NOT_READ: Final = re.compile(
 SPARK_CONF: Final = fields(" ".join(_FIELDS))
 
 
-def unread_properties(_name: str, text: bytes | msgspec.Raw) -> dict[str, Any]:
-    """The field UNREAD of a SparkApplication, if it has such properties."""
+def unread_spark_conf_field(_name: str, text: bytes | msgspec.Raw) -> dict[str, Any]:
+    """Return the derived field that names the `sparkConf` properties which ganger does not evaluate."""
     spec = msgspec.json.decode(text).get("spec") if b'"sparkConf"' in bytes(text) else None
     conf = spec.get("sparkConf") if isinstance(spec, dict) else None
     names = {found[0] for found in map(_NOT_READ.match, conf if isinstance(conf, dict) else ()) if found}
     return {UNREAD: sorted(names)} if names else {}
 
 
-def with_spark_conf(spec: Section) -> Section:
+def with_spark_conf(spec: ManifestSection) -> ManifestSection:
     """`spec` with the values of `sparkConf` in the fields that it leaves out."""
     conf = spec.at("sparkConf")
     for name, path in _FIELDS.items():
@@ -80,7 +80,7 @@ def with_spark_conf(spec: Section) -> Section:
     return spec
 
 
-def _parse_property(conf: Section, name: str, field: str) -> object:
+def _parse_property(conf: ManifestSection, name: str, field: str) -> object:
     text = conf.text(name).strip()
     if field in _NUMBERS:
         if not re.fullmatch(r"[0-9]{1,9}", text):
@@ -91,7 +91,7 @@ def _parse_property(conf: Section, name: str, field: str) -> object:
     return f"{text}/gpu" if field == "name" else text
 
 
-def _with_default(section: Section, path: tuple[str, ...], value: object) -> Section:
+def _with_default(section: ManifestSection, path: tuple[str, ...], value: object) -> ManifestSection:
     field, below = path[0], path[1:]
     if below:
         value = _with_default(section.at(field), below, value).fields
@@ -107,11 +107,11 @@ _POD: Final = fields(
     "instances cores coreRequest coreLimit memory memoryLimit memoryOverhead",
     "serviceAccount priorityClassName runtimeClassName schedulerName",
     gpu=fields("quantity", "name"),
-    labels=Value.LABELS,
-    nodeSelector=Value.LABELS,
-    affinity={"*": Value.NAME},
+    labels=FieldContent.LABELS,
+    nodeSelector=FieldContent.LABELS,
+    affinity={"*": FieldContent.NAME},
     tolerations=fields("effect operator tolerationSeconds", "key value"),
-    template=Value.POD_TEMPLATE,
+    template=FieldContent.POD_TEMPLATE,
     securityContext=SECURITY_CONTEXT,
     podSecurityContext=SECURITY_CONTEXT,
 )
@@ -147,15 +147,15 @@ class SparkApplicationReader(JobReader):
                     executor=_POD,
                     dynamicAllocation=fields("enabled initialExecutors minExecutors"),
                     restartPolicy=fields("type onFailureRetries onSubmissionFailureRetries"),
-                    nodeSelector=Value.LABELS,
+                    nodeSelector=FieldContent.LABELS,
                     sparkConf=SPARK_CONF,
                 ),
                 status=fields(
                     "terminationTime executionAttempts submissionAttempts",
-                    applicationState=fields("state", errorMessage=Value.TEXT),
+                    applicationState=fields("state", errorMessage=FieldContent.TEXT),
                 ),
             ),
-            derive=unread_properties,
+            derive=unread_spark_conf_field,
         ),
         *_UNCHECKED,
     )
@@ -163,8 +163,8 @@ class SparkApplicationReader(JobReader):
     name_label = _NAME_LABEL
     preserves_unknown_fields = True
 
-    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
-        """With dynamic allocation, Spark lets executors go down to their minimum.
+    def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
+        """Parse a SparkApplication. With dynamic allocation, executors may go down to their minimum.
 
         An older log lacks `sparkConf`. So without `instances`, the number of running executors is not known.
         """
@@ -182,7 +182,7 @@ class SparkApplicationReader(JobReader):
         state_report = status.quote_status(
             self.controller, state, application.text("errorMessage"), "terminationTime"
         )
-        is_retried = _is_retried(state, spec.at("restartPolicy"), status)
+        is_retried = _will_be_resubmitted(state, spec.at("restartPolicy"), status)
         retry = f"its state is {state}, and by its restartPolicy it is submitted again"
         unchecked = []
         if dynamic.path_if_true("enabled") and not executors:
@@ -190,7 +190,10 @@ class SparkApplicationReader(JobReader):
         if isinstance(unread := manifest.get(UNREAD), list):
             unchecked += (f"{each} in its sparkConf was not checked" for each in unread)
         return JobFacts(
-            (_compose_role(name, spec, "driver", 1), _compose_role(name, spec, "executor", executors)),
+            (
+                _build_spark_role(name, spec, "driver", 1),
+                _build_spark_role(name, spec, "executor", executors),
+            ),
             minimum,
             spec.path_if_true("suspend"),
             succeeded=state_report if state in ("COMPLETED", "SUCCEEDING") else None,
@@ -205,8 +208,8 @@ class SparkApplicationReader(JobReader):
         )
 
 
-def _is_retried(state: str, policy: Section, status: Section) -> bool:
-    """Source: spark-operator 2.5, ShouldRetry."""
+def _will_be_resubmitted(state: str, policy: ManifestSection, status: ManifestSection) -> bool:
+    """Whether the operator submits the application again. Source: spark-operator 2.5, ShouldRetry."""
     if state not in _RETRIES:
         return False
     allowed, made = _RETRIES[state]
@@ -214,7 +217,7 @@ def _is_retried(state: str, policy: Section, status: Section) -> bool:
     return policy.text("type") == "Always" or (policy.text("type") == "OnFailure" and has_more)
 
 
-def _compose_role(name: str, spec: Section, role: str, number: int) -> PodRole:
+def _build_spark_role(name: str, spec: ManifestSection, role: str, number: int) -> PodRole:
     """Compose the driver or the executors. A role with a Pod template, which Spark merges, gets none."""
     pod, marks = spec.at(role), {"spark-role": role}
     if pod.at("template").fields:
@@ -248,7 +251,7 @@ def _compose_role(name: str, spec: Section, role: str, number: int) -> PodRole:
     return PodRole(role, number, template, (), tuple(marks.items()))
 
 
-def _total_memory_mib(spec: Section, pod: Section) -> int:
+def _total_memory_mib(spec: ManifestSection, pod: ManifestSection) -> int:
     """The heap and its overhead, which is a larger share for Python and R."""
     heap = _parse_size_mib(pod, "memory") or 1024
     factor = spec.text("memoryOverheadFactor") or ("0.4" if spec.text("type") in ("Python", "R") else "0.1")
@@ -258,7 +261,7 @@ def _total_memory_mib(spec: Section, pod: Section) -> int:
     return heap + (max(int(heap * float(factor)), _LEAST_OVERHEAD_MIB) if overhead is None else overhead)
 
 
-def _parse_size_mib(pod: Section, field: str) -> int | None:
+def _parse_size_mib(pod: ManifestSection, field: str) -> int | None:
     """A size as Java writes it, such as `512m` or `2g`."""
     if not pod.text(field):
         return None

@@ -12,7 +12,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.manifests import Section, name_spec_and_status
+from ganger.domain.workloads.jobs.manifests import ManifestSection, name_spec_and_status
 from ganger.domain.workloads.jobs.reader import JobChild, JobFacts, JobReader, PodRole
 from ganger.domain.workloads.jobs.readers.job_set import (
     JOB_SET_NAME,
@@ -21,8 +21,14 @@ from ganger.domain.workloads.jobs.readers.job_set import (
     JobSetReader,
 )
 from ganger.domain.workloads.jobs.unchecked_fields import UNCHECKED, with_unchecked_fields
-from ganger.domain.workloads.read_kinds.objects import is_kind_read, object_of
-from ganger.domain.workloads.trimming.declaration import CONDITIONS, ReadKind, Value, fields, merged_fields
+from ganger.domain.workloads.read_kinds.objects import find_manifest, is_kind_read
+from ganger.domain.workloads.trimming.declaration import (
+    CONDITIONS,
+    FieldContent,
+    ReadKind,
+    fields,
+    merged_fields,
+)
 
 _GROUP: Final = "trainer.kubeflow.org"
 _ANCESTOR: Final = "trainer.kubeflow.org/trainjob-ancestor-step"
@@ -43,11 +49,11 @@ _METADATA: Final = fields(annotations=fields("", " ".join(PLACEMENT)))
 _LABELS: Final = fields(labels=fields(_ANCESTOR, "kueue.x-k8s.io/queue-name"))
 _OF_STEPS: Final = fields(replicatedJobs=fields(template=fields(metadata=_LABELS)))
 _PATCHED_JOBS: Final = fields(
-    names="name", template=fields(metadata=_METADATA, spec=fields(template=Value.POD_PATCH))
+    names="name", template=fields(metadata=_METADATA, spec=fields(template=FieldContent.POD_PATCH))
 )
 
 
-def _runtime_kind(name: str, *, namespaced: bool) -> ReadKind:
+def _declare_runtime_kind(name: str, *, namespaced: bool) -> ReadKind:
     plural = f"{name.lower()}s"
     kind = Kind(name=name, group=_GROUP, versions=("v1alpha1",), plural=plural, namespaced=namespaced)
     spec = fields(
@@ -62,7 +68,7 @@ def _runtime_kind(name: str, *, namespaced: bool) -> ReadKind:
     return with_unchecked_fields(ReadKind(kind, fields(spec=spec)), *unchecked)
 
 
-_CLUSTER_RUNTIME: Final = _runtime_kind("ClusterTrainingRuntime", namespaced=False)
+_CLUSTER_RUNTIME: Final = _declare_runtime_kind("ClusterTrainingRuntime", namespaced=False)
 
 
 class TrainJobReader(JobReader):
@@ -77,7 +83,7 @@ class TrainJobReader(JobReader):
                     trainer=fields(
                         "numNodes",
                         "image",
-                        resourcesPerNode=fields(requests=Value.AMOUNTS, limits=Value.AMOUNTS),
+                        resourcesPerNode=fields(requests=FieldContent.AMOUNTS, limits=FieldContent.AMOUNTS),
                     ),
                     annotations=_METADATA["annotations"],
                     runtimePatches=fields(
@@ -92,7 +98,7 @@ class TrainJobReader(JobReader):
         ".spec.podSpecOverrides",
         ".spec.podTemplateOverrides",
     )  # the patches of versions 2.0 and 2.1
-    named_kinds = (_CLUSTER_RUNTIME, _runtime_kind("TrainingRuntime", namespaced=True))
+    named_kinds = (_CLUSTER_RUNTIME, _declare_runtime_kind("TrainingRuntime", namespaced=True))
     controller = "trainjob-controller"
     name_label = JOB_SET_NAME
     child_names = (("JobSet", "(.+)"),)
@@ -100,7 +106,7 @@ class TrainJobReader(JobReader):
     is_managed_by_kueue = True
     returns_quota_early = True
 
-    def with_named_objects(self, manifest: Mapping[str, Any], state: State) -> Mapping[str, Any]:
+    def with_referenced_objects(self, manifest: Mapping[str, Any], state: State) -> Mapping[str, Any]:
         ref = _runtime_ref(manifest)
         kind = next(
             (each for each in self.named_kinds if each.name == f"{ref.kind}.{_runtime_api_group(manifest)}"),
@@ -108,21 +114,21 @@ class TrainJobReader(JobReader):
         )
         if kind is None or not ref.name or not is_kind_read(state, kind, ref.namespace):
             return manifest
-        if (runtime := object_of(state, kind, ref.key)) is None:
+        if (runtime := find_manifest(state, kind, ref.key)) is None:
             return {**manifest, _RUNTIME: None}
         if manifest.get(UNCHECKED):
             return manifest  # patches that are not evaluated can also make its Pods fit
         unchecked = [f"{path} of its {ref.kind}" for path in runtime.get(UNCHECKED) or ()]
         return {**manifest, _RUNTIME: {"spec": runtime.get("spec")}, UNCHECKED: unchecked}
 
-    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
+    def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         _, spec, status = name_spec_and_status(manifest)
         facts = JobFacts(
             (PodRole(_NODE, spec.at("trainer").number("numNodes", 1), None),),
             suspended=spec.path_if_true("suspend"),
             succeeded=status.first_true_condition(self.controller, "Complete"),
             failed=status.first_true_condition(self.controller, "Failed"),
-            manager=spec.other_manager(*self.managers),
+            manager=spec.unusual_managed_by(*self.managers),
         )
         if _RUNTIME not in manifest:
             unread = "the templates of its Pods are in its runtime, which was not read"
@@ -130,13 +136,13 @@ class TrainJobReader(JobReader):
         if manifest[_RUNTIME] is None:
             return facts._replace(absent=_runtime_ref(manifest))
         try:
-            inner = _JOB_SET.facts(_build_job_set(manifest))
+            inner = _JOB_SET.parse_job(_build_job_set(manifest))
         except ValueError as error:
             raise ValueError(f"in the JobSet of its runtime, {error}") from None
-        is_gang = "coscheduling" in Section(manifest).at(_RUNTIME, "spec", "podGroupPolicy").fields
+        is_gang = "coscheduling" in ManifestSection(manifest).at(_RUNTIME, "spec", "podGroupPolicy").fields
         circle = "its PodGroup needs all its Pods at once, but some are created only when others run"
         return facts._replace(
-            roles=_without_paths(inner.roles),
+            roles=_roles_without_paths(inner.roles),
             order=inner.order,
             makes={**inner.makes, _JOB_SET.declared.name: 1},
             unchecked=(*inner.unchecked, *([circle] if is_gang and inner.order else ())),
@@ -154,35 +160,38 @@ class TrainJobReader(JobReader):
     ) -> Sequence[PodRole] | None:
         for child in children:
             if child.missing is not None:
-                return _without_paths(child.missing)
+                return _roles_without_paths(child.missing)
         return super().missing_pods(manifest, facts, pods, children)
 
 
-def _without_paths(roles: Sequence[PodRole]) -> tuple[PodRole, ...]:
+def _roles_without_paths(roles: Sequence[PodRole]) -> tuple[PodRole, ...]:
     return tuple(role._replace(path=()) for role in roles)
 
 
 def _runtime_api_group(train_job: Mapping[str, Any]) -> str:
-    return Section(train_job).at("spec", "runtimeRef").text("apiGroup") or _GROUP
+    return ManifestSection(train_job).at("spec", "runtimeRef").text("apiGroup") or _GROUP
 
 
 def _runtime_ref(train_job: Mapping[str, Any]) -> Ref:
-    named = Section(train_job).at("spec", "runtimeRef")
+    named = ManifestSection(train_job).at("spec", "runtimeRef")
     kind = named.text("kind") or _CLUSTER_RUNTIME.kind.name
-    namespace = Section(train_job).at("metadata").text("namespace")
+    namespace = ManifestSection(train_job).at("metadata").text("namespace")
     return Ref(kind, "" if kind == _CLUSTER_RUNTIME.kind.name else namespace, named.text("name"))
 
 
 def _build_job_set(train_job: Mapping[str, Any]) -> dict[str, Any]:
     """Return the JobSet that the controller makes of a completed TrainJob."""
     name, spec, _ = name_spec_and_status(train_job)
-    runtime = Section(train_job).at(_RUNTIME, "spec")
+    runtime = ManifestSection(train_job).at(_RUNTIME, "spec")
     template = _strategic_merge(
         runtime.at("template").fields, {"metadata": {"annotations": spec.at("annotations").fields}}
     )
     for patch in spec.items_of("runtimePatches"):
         template = _strategic_merge(template, patch.at("trainingRuntimeSpec", "template").fields)
-    jobs, policy = Section(template).at("spec").required_items("replicatedJobs"), runtime.at("mlPolicy")
+    jobs, policy = (
+        ManifestSection(template).at("spec").required_items("replicatedJobs"),
+        runtime.at("mlPolicy"),
+    )
     plain = [each.text("name") for each in jobs if not _ancestor_step_of(each)]
     workers = _NODE if _NODE in plain else next(iter(plain), "")  # redaction changes the name
     sized = [
@@ -197,11 +206,13 @@ def _build_job_set(train_job: Mapping[str, Any]) -> dict[str, Any]:
     return whole
 
 
-def _ancestor_step_of(job: Section) -> str:
+def _ancestor_step_of(job: ManifestSection) -> str:
     return job.at("template", "metadata", "labels").text(_ANCESTOR)
 
 
-def _size_patch(job: Section, trainer: Section, policy: Section, *, is_worker: bool) -> dict[str, Any]:
+def _size_patch(
+    job: ManifestSection, trainer: ManifestSection, policy: ManifestSection, *, is_worker: bool
+) -> dict[str, Any]:
     """Return the patch by which a replicated `job` gets its size, and its container that of the `trainer`."""
     is_trainer, is_mpi = _ancestor_step_of(job) == "trainer", "mpi" in policy.fields
     launcher_is_node = bool(policy.at("mpi").path_if_true("runLauncherAsNode"))
@@ -234,8 +245,10 @@ def _strategic_merge(value: Any, patch: Any, field: str = "") -> Any:
         }
     if (key := _MERGE_KEYS.get(field)) is None or value is None:
         return patch
-    items = {str(each.fields.get(key)): each.fields for each in Section({field: value}).items_of(field)}
-    for each in Section({field: patch}).items_of(field):
+    items = {
+        str(each.fields.get(key)): each.fields for each in ManifestSection({field: value}).items_of(field)
+    }
+    for each in ManifestSection({field: patch}).items_of(field):
         name = str(each.fields.get(key))
         items[name] = _strategic_merge(items.get(name), each.fields)
     return list(items.values())

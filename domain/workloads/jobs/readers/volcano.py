@@ -6,10 +6,10 @@ from collections.abc import Mapping
 from typing import Any
 
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.workloads.jobs.manifests import Section, name_spec_and_status
+from ganger.domain.workloads.jobs.manifests import ManifestSection, name_spec_and_status
 from ganger.domain.workloads.jobs.reader import CreationOrder, JobFacts, JobReader, PodRole
 from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked_fields
-from ganger.domain.workloads.trimming.declaration import ReadKind, Value, fields
+from ganger.domain.workloads.trimming.declaration import FieldContent, ReadKind, fields
 
 
 class VolcanoJobReader(JobReader):
@@ -30,10 +30,10 @@ class VolcanoJobReader(JobReader):
                         "replicas minAvailable",
                         "name",
                         dependsOn=fields(names="name"),
-                        template=Value.POD_TEMPLATE,
+                        template=FieldContent.POD_TEMPLATE,
                     ),
                 ),
-                status=fields(state=fields("phase reason lastTransitionTime", message=Value.TEXT)),
+                status=fields(state=fields("phase reason lastTransitionTime", message=FieldContent.TEXT)),
             ),
         ),
         ".spec.volumes",
@@ -46,34 +46,38 @@ class VolcanoJobReader(JobReader):
     routine_warning = re.compile("PodGroupPending ")
     ends = True
 
-    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
+    def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         name, spec, status = name_spec_and_status(manifest)
         tasks, state = spec.required_items("tasks"), status.at("state")
         phase = state.text("phase")
-        said = state.quote_status(self.controller, state.text("reason") or phase, state.text("message"))
+        state_report = state.quote_status(
+            self.controller, state.text("reason") or phase, state.text("message")
+        )
         minimum = sum(task.number("minAvailable", task.number("replicas", 0)) for task in tasks)
         roles = tuple(_task_role(name, spec, task, index) for index, task in enumerate(tasks))
         later = tuple(
             role.name for role, task in zip(roles, tasks, strict=True) if task.at("dependsOn").fields
         )
         rule = "a task is created when those that it depends on are ready"
-        namespace = Section(manifest).at("metadata").text("namespace") or "default"
+        namespace = ManifestSection(manifest).at("metadata").text("namespace") or "default"
         resume = shlex.join(("vcctl", "job", "resume", "-N", name, "-n", namespace))
         return JobFacts(
             roles,
             spec.number("minAvailable", 0) or minimum,
-            succeeded=said if phase in ("Completing", "Completed") else None,
-            failed=said if phase in ("Aborting", "Aborted", "Terminating", "Terminated", "Failed") else None,
+            succeeded=state_report if phase in ("Completing", "Completed") else None,
+            failed=state_report
+            if phase in ("Aborting", "Aborted", "Terminating", "Terminated", "Failed")
+            else None,
             order=CreationOrder(rule, later, "without dependsOn") if later else None,
             minimum_at=("spec", "minAvailable"),
             resume=resume if phase in ("Aborting", "Aborted") else "",
         )
 
 
-def _task_role(name: str, spec: Section, task: Section, index: int) -> PodRole:
+def _task_role(name: str, spec: ManifestSection, task: ManifestSection, index: int) -> PodRole:
     """Return the Pods of a task. The scheduler and the priority of the Job are their defaults."""
     called = task.text("name") or f"default{index}"
-    role = task.pod_role(
+    role = task.build_pod_role(
         called,
         task.number("replicas", 0),
         {"volcano.sh/task-spec": called},

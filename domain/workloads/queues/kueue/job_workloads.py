@@ -7,25 +7,25 @@ from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.admission.priority import SYSTEM_CLASSES, default_priority_class
+from ganger.domain.admission.priority import SYSTEM_CLASSES, default_priority_class_name
 from ganger.domain.quota.answers import QueueStop
 from ganger.domain.quota.objects import KueuePodSet, KueueWorkload
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import REQUIRED_TOPOLOGY
 from ganger.domain.workloads.jobs.job_view import JobView
-from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.reader import JobPart, PodRole
 from ganger.domain.workloads.queues.kueue.reading import (
     QUEUE_LABEL,
-    KueueReading,
+    ParsedKueueObjects,
     invalid_object_stop,
     kueue_reading,
 )
 from ganger.domain.workloads.queues.kueue.workloads import (
     StoredWorkload,
-    admission_gates,
+    admission_gate_annotation,
+    build_pod_set,
     format_claim_names,
-    pod_set_of,
 )
 from ganger.domain.workloads.trimming.declaration import (
     MAX_POD_SETS,
@@ -63,18 +63,21 @@ def workload_of(state: State, job: JobView) -> JobWorkload | None:
     top = next((part for part in job.parts if queue_named_by(part)), None)
     stops: list[QueueStop] = []
     if top is None or (existing is not None and (existing.reservation is not None or existing.finished)):
-        return None if existing is None else JobWorkload(existing, True, reading.stops_for(existing))
-    workload = replace(existing or _new_workload(state, top), queue=queue_named_by(top))
+        return (
+            None if existing is None else JobWorkload(existing, True, reading.extra_admission_stops(existing))
+        )
+    workload = replace(existing or _build_empty_workload(state, top), queue=queue_named_by(top))
     try:
         workload = replace(
-            workload, kept_out=admission_gates(Section(top.manifest or {})) or workload.kept_out
+            workload,
+            kept_out=admission_gate_annotation(ManifestSection(top.manifest or {})) or workload.kept_out,
         )
         if stored is None or not (job.pods or workload.replaces):
             workload = replace(workload, pod_sets=_current_pod_sets(state, top, workload, stored, stops))
         workload = replace(workload, priority=_workload_priority(state, top, stored, stops))
     except ValueError as error:
         stops.append(invalid_object_stop(top.ref.kind, top.ref.key, str(error)))
-    return JobWorkload(workload, stored is not None, (*stops, *reading.stops_for(workload)))
+    return JobWorkload(workload, stored is not None, (*stops, *reading.extra_admission_stops(workload)))
 
 
 def queue_named_by(part: JobPart) -> str:
@@ -86,14 +89,14 @@ def _label_value(part: JobPart, key: str) -> str:
     return str(((part.manifest or {}).get("metadata", {}).get("labels") or {}).get(key, ""))
 
 
-def _find_stored_workload(reading: KueueReading, job: JobView) -> StoredWorkload | None:
+def _find_stored_workload(reading: ParsedKueueObjects, job: JobView) -> StoredWorkload | None:
     uids = (*(part.uid for part in job.parts), *(pod.uid for pod in job.pods[:1]))
     keys = (*(group.key for group in job.groups if group.foreign), *(pod.group for pod in job.pods[:1]))
     found = (*map(reading.owned.get, uids), *(reading.stored.get(key or "") for key in keys))
     return next(filter(None, found), None)
 
 
-def _new_workload(state: State, top: JobPart) -> KueueWorkload:
+def _build_empty_workload(state: State, top: JobPart) -> KueueWorkload:
     ref, read = top.ref, top.declared and state.read_objects.get(top.declared.name, {}).get(top.ref.key)
     created = state.at + (read.arrival if read else state.position)  # jobs of one request stay in order
     name = f"{ref.kind.lower()}-{ref.name}"
@@ -104,7 +107,7 @@ def _current_pod_sets(
     state: State, top: JobPart, workload: KueueWorkload, stored: StoredWorkload | None, stops: list[QueueStop]
 ) -> tuple[KueuePodSet, ...]:
     """Return the pod sets of `workload`, each rebuilt if the job differs from the `stored` Workload."""
-    reading, roles = kueue_reading(state), _reserved_roles(top)
+    reading, roles = kueue_reading(state), _roles_needing_quota(top)
     if stored is None and not (roles and all(role.template for role in roles)):
         raise ValueError(top.problem or "spec: it does not say what each of its Pods requests")
     if stored is None and len(roles) > MAX_POD_SETS:
@@ -119,7 +122,7 @@ def _current_pod_sets(
             manifest: Any = top.manifest
             own = reduce(getitem, role.path, manifest) if role.path else whole
             whole = _with_sidecars(own, stored.specs[role.name.lower()])
-        template = Section(whole, role.path)
+        template = ManifestSection(whole, role.path)
         pods, spec = _pod_set_of_role(top, role, template), template.at("spec").fields
         old = before.get(pods.name)
         if old is not None and old.requests == pods.requests:
@@ -136,7 +139,7 @@ def _current_pod_sets(
     return tuple(sets.values())
 
 
-def _reserved_roles(top: JobPart) -> Sequence[PodRole]:
+def _roles_needing_quota(top: JobPart) -> Sequence[PodRole]:
     if top.facts is None or top.reader is None or top.manifest is None:
         return ()
     return top.reader.roles_for_quota(top.manifest, top.facts)
@@ -144,20 +147,22 @@ def _reserved_roles(top: JobPart) -> Sequence[PodRole]:
 
 def _with_sidecars(template: Mapping[str, Any], counted: Mapping[str, Any]) -> Mapping[str, Any]:
     """Add the containers that only the spec `counted` has: not each Kueue counts those of KubeRay."""
-    spec = Section(template).at("spec")
+    spec = ManifestSection(template).at("spec")
     names = {each.text("name") for each in spec.items_of("containers")}
-    added = (each for each in Section(counted).items_of("containers") if each.text("name") not in names)
+    added = (
+        each for each in ManifestSection(counted).items_of("containers") if each.text("name") not in names
+    )
     containers = [each.fields for each in (*spec.items_of("containers"), *added)]
     return {**template, "spec": {**spec.fields, "containers": containers}}
 
 
-def _pod_set_of_role(top: JobPart, role: PodRole, template: Section) -> KueuePodSet:
-    of_job = Section(top.manifest or {}).at("metadata", "annotations")
+def _pod_set_of_role(top: JobPart, role: PodRole, template: ManifestSection) -> KueuePodSet:
+    of_job = ManifestSection(top.manifest or {}).at("metadata", "annotations")
     least, annotations = of_job.text(MIN_PARALLELISM), template.at("metadata", "annotations")
     if least and not (least.isascii() and least.isdecimal()):
         raise of_job.invalid_value_error(MIN_PARALLELISM, "must be a whole number")
     return replace(
-        pod_set_of(role.name.lower(), role.number, template.at("spec")),
+        build_pod_set(role.name.lower(), role.number, template.at("spec")),
         min_count=min(int(least), role.number) if least else None,
         required_topology=annotations.text(REQUIRED_TOPOLOGY) or None,
         wants_topology=any(map(annotations.text, TOPOLOGY_ANNOTATIONS)),
@@ -175,9 +180,11 @@ def _workload_priority(
         if named not in reading.priorities:
             stops.append(reading.missing_object_stop("WorkloadPriorityClass", named))
         return reading.priorities.get(named, 0)
-    specs = (Section(role.template or {}).at("spec") for role in (top.facts.roles if top.facts else ()))
+    specs = (
+        ManifestSection(role.template or {}).at("spec") for role in (top.facts.roles if top.facts else ())
+    )
     name = next(filter(None, (spec.text("priorityClassName") for spec in specs)), None)
-    name = name or default_priority_class(state.priority_classes) or ""
+    name = name or default_priority_class_name(state.priority_classes) or ""
     found = state.priority_classes.get(name) or SYSTEM_CLASSES.get(name)
     if name and found is None:
         stops.append(QueueStop("missing" if state.priority_classes else "unread", "PriorityClass", name))

@@ -8,7 +8,7 @@ from ganger.domain.kube.node_selectors import (
     LabelSelector,
     Requirement,
     equals_requirement,
-    normalize_requirements,
+    sorted_unique_requirements,
 )
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.resources import parse_amounts
@@ -22,12 +22,12 @@ from ganger.domain.quota.objects import (
     ResourceFlavor,
     ResourceGroup,
 )
-from ganger.domain.workloads.jobs.manifests import Section, format_path
+from ganger.domain.workloads.jobs.manifests import ManifestSection, format_path
 
 _OF_V1BETA1: Final = {"Borrow": "MayStopSearch", "Preempt": "MayStopSearch"}
 
 
-def read_cluster_queue(whole: Section) -> ClusterQueue:
+def read_cluster_queue(whole: ManifestSection) -> ClusterQueue:
     spec = whole.at("spec")
     fungibility, preemption = spec.at("flavorFungibility"), spec.at("preemption")
     borrowing = preemption.at("borrowWithinCohort")
@@ -65,13 +65,13 @@ def read_cluster_queue(whole: Section) -> ClusterQueue:
     )
 
 
-def read_cohort(whole: Section) -> Cohort:
+def read_cohort(whole: ManifestSection) -> Cohort:
     name, spec = whole.at("metadata").text("name"), whole.at("spec")
     parent = spec.text("parentName") or None
     return Cohort(name=name, parent=parent, quotas=_read_quotas(spec), weight=_read_fair_share_weight(spec))
 
 
-def read_local_queue(whole: Section) -> LocalQueue:
+def read_local_queue(whole: ManifestSection) -> LocalQueue:
     metadata, spec = whole.at("metadata"), whole.at("spec")
     return LocalQueue(
         namespace=metadata.text("namespace"),
@@ -81,7 +81,7 @@ def read_local_queue(whole: Section) -> LocalQueue:
     )
 
 
-def read_flavor(whole: Section) -> ResourceFlavor:
+def read_flavor(whole: ManifestSection) -> ResourceFlavor:
     spec = whole.at("spec")
     return ResourceFlavor(
         name=whole.at("metadata").text("name"),
@@ -95,37 +95,36 @@ def read_flavor(whole: Section) -> ResourceFlavor:
     )
 
 
-def is_admission_check_active(whole: Section) -> bool:
+def is_admission_check_active(whole: ManifestSection) -> bool:
     return whole.at("status").first_true_condition("", "Active") is not None
 
 
-def read_topology_levels(whole: Section) -> tuple[str, ...]:
+def read_topology_levels(whole: ManifestSection) -> tuple[str, ...]:
     """The node labels of a Topology, from the widest to the narrowest."""
     return tuple(each.text("nodeLabel") for each in whole.at("spec").required_items("levels"))
 
 
-def read_priority(whole: Section) -> int:
-    """The value of a WorkloadPriorityClass."""
+def read_priority_class_value(whole: ManifestSection) -> int:
     return read_signed_int(whole, "value") or 0
 
 
-def read_signed_int(section: Section, name: str) -> int | None:
+def read_signed_int(section: ManifestSection, name: str) -> int | None:
     value = section.fields.get(name)
     if value is not None and type(value) is not int:
         raise section.invalid_value_error(name, "must be a whole number")
     return value
 
 
-def labels_in(section: Section) -> dict[str, str]:
+def labels_in(section: ManifestSection) -> dict[str, str]:
     return {key: section.text(key) for key in section.fields}
 
 
-def amounts_in(section: Section) -> dict[str, int]:
+def amounts_in(section: ManifestSection) -> dict[str, int]:
     """A resource list in base units."""
     return {resource: _read_amount(section, resource, resource) or 0 for resource in section.fields}
 
 
-def tolerations_in(spec: Section) -> tuple[Toleration, ...]:
+def tolerations_in(spec: ManifestSection) -> tuple[Toleration, ...]:
     return tuple(
         Toleration(
             key=each.text("key"),
@@ -137,19 +136,19 @@ def tolerations_in(spec: Section) -> tuple[Toleration, ...]:
     )
 
 
-def requirements_in(section: Section, name: str) -> tuple[Requirement, ...]:
+def requirements_in(section: ManifestSection, name: str) -> tuple[Requirement, ...]:
     return tuple(
         Requirement(each.text("key"), each.text("operator"), _read_string_list(each, "values"))
         for each in section.items_of(name)
     )
 
 
-def _read_label_selector(section: Section) -> LabelSelector:
+def _read_label_selector(section: ManifestSection) -> LabelSelector:
     equal = (equals_requirement(key, value) for key, value in labels_in(section.at("matchLabels")).items())
-    return normalize_requirements((*equal, *requirements_in(section, "matchExpressions")))
+    return sorted_unique_requirements((*equal, *requirements_in(section, "matchExpressions")))
 
 
-def _read_quotas(spec: Section) -> Mapping[FlavorResource, PairQuota]:
+def _read_quotas(spec: ManifestSection) -> Mapping[FlavorResource, PairQuota]:
     quotas = {}
     for flavor in (each for group in spec.items_of("resourceGroups") for each in group.items_of("flavors")):
         for each in flavor.items_of("resources"):
@@ -164,18 +163,18 @@ def _read_quotas(spec: Section) -> Mapping[FlavorResource, PairQuota]:
     return quotas
 
 
-def _read_fair_share_weight(spec: Section) -> Fraction:
+def _read_fair_share_weight(spec: ManifestSection) -> Fraction:
     weight = _read_quantity(spec.at("fairSharing"), "weight")
     return Fraction(1) if weight is None else weight
 
 
-def _read_amount(section: Section, name: str, resource: str) -> int | None:
+def _read_amount(section: ManifestSection, name: str, resource: str) -> int | None:
     if _read_quantity(section, name) is None:
         return None
     return parse_amounts({resource: section.fields[name]})[resource]
 
 
-def _read_quantity(section: Section, name: str) -> Fraction | None:
+def _read_quantity(section: ManifestSection, name: str) -> Fraction | None:
     if (value := section.fields.get(name)) is None:
         return None
     try:
@@ -187,7 +186,7 @@ def _read_quantity(section: Section, name: str) -> Fraction | None:
     return amount
 
 
-def _read_string_list(section: Section, name: str) -> tuple[str, ...]:
+def _read_string_list(section: ManifestSection, name: str) -> tuple[str, ...]:
     values = section.fields.get(name) or []
     if not isinstance(values, list) or not all(isinstance(each, str) for each in values):
         raise section.invalid_value_error(name, "must be a list of strings")

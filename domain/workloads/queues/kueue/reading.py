@@ -17,7 +17,7 @@ from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, QuotaObjects
 from ganger.domain.quota.order import QueueSortKey, queue_sort_key
 from ganger.domain.state.state import State
 from ganger.domain.workloads.creation.invalid_quantities import invalid_quantity_message
-from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.queues.kueue import queues
 from ganger.domain.workloads.queues.kueue.workloads import (
@@ -27,7 +27,7 @@ from ganger.domain.workloads.queues.kueue.workloads import (
     read_workload,
 )
 from ganger.domain.workloads.read_kinds import kueue as kinds
-from ganger.domain.workloads.read_kinds.objects import is_kind_read, object_of, objects_of_kind
+from ganger.domain.workloads.read_kinds.objects import find_manifest, is_kind_read, manifests_of_kind
 from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RUNTIME_CLASS
 from ganger.domain.workloads.trimming.declaration import REPLACED_SLICE, ReadKind
 
@@ -43,7 +43,7 @@ _TRANSLATED: Final[dict[tuple[str, object], dict[str, tuple[bytes, Any, QueueSto
 are dropped when they outnumber those of the State that is read."""
 
 
-class KueueReading:
+class ParsedKueueObjects:
     """Kueue's objects in a State at one position. Get it from `kueue_reading`.
 
     `faults` are the objects that are invalid, which `objects` lacks, and those of an unknown API version,
@@ -55,7 +55,9 @@ class KueueReading:
         self.faults: list[QueueStop] = []
         self.stored = self._read_all_of_kind(state, kinds.KUEUE_WORKLOAD, read_workload)
         self.levels = self._read_all_of_kind(state, kinds.TOPOLOGY, queues.read_topology_levels)
-        self.priorities = self._read_all_of_kind(state, kinds.WORKLOAD_PRIORITY_CLASS, queues.read_priority)
+        self.priorities = self._read_all_of_kind(
+            state, kinds.WORKLOAD_PRIORITY_CLASS, queues.read_priority_class_value
+        )
         self.owned = {
             uid: each for each in sorted(self.stored.values(), key=_workload_sort_key) for uid in each.owners
         }
@@ -72,7 +74,9 @@ class KueueReading:
                 for name in sorted(state.other_objects.get(NAMESPACE.name, ()))
             },
             checks=self._read_all_of_kind(state, kinds.ADMISSION_CHECK, queues.is_admission_check_active),
-            workloads={key: self._workload_as_counted(state, each) for key, each in self.stored.items()},
+            workloads={
+                key: self._workload_with_counted_requests(state, each) for key, each in self.stored.items()
+            },
             fair_sharing=any(
                 self._read_all_of_kind(state, kinds.CLUSTER_QUEUE, _has_fair_sharing_status).values()
             ),
@@ -87,20 +91,20 @@ class KueueReading:
     ) -> KueuePodSet:
         """`pods`, whose template has `spec`, with the requests that Kueue would count."""
         if namespace not in self._limit_ranges:
-            found = objects_of_kind(state, LIMIT_RANGE, namespace)
+            found = manifests_of_kind(state, LIMIT_RANGE, namespace)
             self._limit_ranges[namespace] = [
-                each for each in found if self._validate_quantities(LIMIT_RANGE, each)
+                each for each in found if self._has_valid_quantities(LIMIT_RANGE, each)
             ]
-        runtime = object_of(state, RUNTIME_CLASS, str(spec.get("runtimeClassName") or ""))
+        runtime = find_manifest(state, RUNTIME_CLASS, str(spec.get("runtimeClassName") or ""))
         runtime = (
-            runtime if runtime is not None and self._validate_quantities(RUNTIME_CLASS, runtime) else None
+            runtime if runtime is not None and self._has_valid_quantities(RUNTIME_CLASS, runtime) else None
         )
         ranges = self._limit_ranges[namespace]
         requests = pod_requests(spec, ranges, runtime) if ranges or runtime else pods.requests
         return replace(pods, requests={k: amount for k, amount in requests.items() if k not in self.excluded})
 
-    def stops_for(self, workload: KueueWorkload) -> tuple[QueueStop, ...]:
-        """Return the stops of `workload` that the model cannot see in `objects`, or cannot decide."""
+    def extra_admission_stops(self, workload: KueueWorkload) -> tuple[QueueStop, ...]:
+        """Return the obstacles to admitting `workload` that the quota model cannot see or decide."""
         objects, stored = self.objects, self.stored.get(workload.key)
         local = objects.local_queues.get(way := f"{workload.namespace}/{workload.queue}")
         queue = None if local is None else objects.cluster_queues.get(local.cluster_queue)
@@ -137,8 +141,10 @@ class KueueReading:
         """Return the stop for an object that does not exist, or else was not read."""
         return QueueStop("unread" if kind in self.objects.unread else "missing", kind, name)
 
-    def _read_all_of_kind(self, state: State, kind: ReadKind, read: Callable[[Section], _T]) -> dict[str, _T]:
-        found, objects = {}, state.read_objects.get(kind.name, {})
+    def _read_all_of_kind(
+        self, state: State, kind: ReadKind, read: Callable[[ManifestSection], _T]
+    ) -> dict[str, _T]:
+        parsed, objects = {}, state.read_objects.get(kind.name, {})
         cache = _TRANSLATED.setdefault((kind.name, read), {})
         if len(cache) > 2 * len(objects):
             cache = _TRANSLATED[kind.name, read] = {key: cache[key] for key in objects if key in cache}
@@ -150,10 +156,10 @@ class KueueReading:
             if fault is not None:
                 self.faults.append(fault)
             if value is not None:
-                found[key] = value
-        return found
+                parsed[key] = value
+        return parsed
 
-    def _workload_as_counted(self, state: State, stored: StoredWorkload) -> KueueWorkload:
+    def _workload_with_counted_requests(self, state: State, stored: StoredWorkload) -> KueueWorkload:
         workload = stored.workload
         sets = (
             replace(pods, requests=stored.counted[pods.name])
@@ -168,24 +174,27 @@ class KueueReading:
         added = (replace(pods, count=max(pods.count - reserved.get(pods.name, 0), 0)) for pods in sets)
         return replace(workload, pod_sets=tuple(added), replaces=before.key)
 
-    def _validate_quantities(self, kind: ReadKind, manifest: Mapping[str, Any]) -> bool:
+    def _has_valid_quantities(self, kind: ReadKind, manifest: Mapping[str, Any]) -> bool:
+        """Whether all quantities of `manifest` are valid. If not, add the object to `faults`."""
         if (wrong := invalid_quantity_message(kind, manifest)) is not None:
             key = kind.kind.key_of(manifest["metadata"].get("namespace"), manifest["metadata"]["name"])
             self.faults.append(invalid_object_stop(kind.kind.name, key, wrong))
         return wrong is None
 
 
-kueue_reading: Final = once_per_state(KueueReading)
+kueue_reading: Final = once_per_state(ParsedKueueObjects)
 
 
 def quota_objects(state: State, now: int | None = None) -> QuotaObjects:
-    """The input of the model at `now`, in microseconds. Before trusting an answer, see `stops_for`."""
+    """Return Kueue's queues, flavors and Workloads at `now`, as the input of the quota model.
+
+    `now` is in microseconds. Before trusting an answer, see `extra_admission_stops`.
+    """
     objects = kueue_reading(state).objects
     return objects if now is None or now == objects.now_us else replace(objects, now_us=now)
 
 
-def has_queues(state: State) -> bool:
-    """Whether a ClusterQueue of Kueue was read."""
+def has_cluster_queues(state: State) -> bool:
     return bool(state.read_objects.get(kinds.CLUSTER_QUEUE.name))
 
 
@@ -196,9 +205,9 @@ def invalid_object_stop(kind: str, key: str, error: str) -> QueueStop:
 
 
 def _parse_object(
-    read: Callable[[Section], Any], kind: str, key: str, body: bytes
+    read: Callable[[ManifestSection], Any], kind: str, key: str, body: bytes
 ) -> tuple[Any, QueueStop | None]:
-    whole = Section(msgspec.json.decode(body))
+    whole = ManifestSection(msgspec.json.decode(body))
     try:
         value, version = read(whole), whole.text("apiVersion")
     except ValueError as error:
@@ -213,7 +222,7 @@ def _workload_sort_key(stored: StoredWorkload) -> tuple[bool, bool, QueueSortKey
     return not workload.finished, workload.reservation is None, queue_sort_key(workload)
 
 
-def _has_fair_sharing_status(whole: Section) -> bool:
+def _has_fair_sharing_status(whole: ManifestSection) -> bool:
     return "fairSharing" in whole.at("status").fields
 
 

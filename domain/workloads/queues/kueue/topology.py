@@ -13,7 +13,7 @@ from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.node_selectors import selects_node
 from ganger.domain.kube.resources import PODS
 from ganger.domain.kube.taints import NO_EXECUTE, NO_SCHEDULE, NOT_READY_TAINTS, is_taint_tolerated
-from ganger.domain.nodes.pods_that_fit import NodeRoom, pods_that_fit
+from ganger.domain.nodes.pods_that_fit import NodeRoom, count_pods_that_fit
 from ganger.domain.quota.answers import TopologyQuestion
 from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, ResourceFlavor
 from ganger.domain.state.state import State
@@ -26,7 +26,7 @@ _Freed = dict[str, Counter[str]]
 
 
 class TopologyRoom:
-    """The nodes of `state`. Its method `fits` is what the model asks."""
+    """Counts how many Pods fit into the topology domains of a flavor, for Kueue's quota model."""
 
     def __init__(self, state: State) -> None:
         self._state, self._reading = state, kueue_reading(state)
@@ -70,7 +70,7 @@ class TopologyRoom:
         members = self._state.members
         gone = {question.workload.key, *question.without, *(each.key for each in question.beside)}
         freed: _Freed = {}
-        for key in self._keys_with_bound_pods if question.emptied else gone:
+        for key in self._workload_keys_with_bound_pods if question.emptied else gone:
             for pod in (self._state.pods[each] for each in (members[key].bound if key in members else ())):
                 amounts = {name: int(amount) for name, amount in pod.spec.shape.requests}
                 freed.setdefault(str(pod.node), Counter()).update({**amounts, PODS: 1})
@@ -90,8 +90,7 @@ class TopologyRoom:
         ]
 
     @cached_property
-    def _keys_with_bound_pods(self) -> list[str]:
-        """The keys of the Workloads that have Pods on nodes."""
+    def _workload_keys_with_bound_pods(self) -> list[str]:
         members = self._state.members
         return [key for key in self._reading.objects.workloads if key in members and members[key].bound]
 
@@ -129,7 +128,7 @@ class TopologyRoom:
 
     def _room_on_node(self, node: NodeFacts, pods: KueuePodSet, freed: _Freed) -> int:
         used, more = self._state.nodes.used(node.name), freed.get(node.name, Counter())
-        return pods_that_fit(
+        return count_pods_that_fit(
             (int(node.allocatable.get(each, 0)) - used.get(each, 0) + more[each], amount)
             for each, amount in {**pods.requests, PODS: 1}.items()
         )
@@ -157,7 +156,7 @@ class TopologyRoom:
 
 def _room_if_empty(node: NodeFacts, pods: KueuePodSet) -> int:
     asked = {**pods.requests, PODS: 1}.items()
-    return pods_that_fit((int(node.allocatable.get(each, 0)), amount) for each, amount in asked)
+    return count_pods_that_fit((int(node.allocatable.get(each, 0)), amount) for each, amount in asked)
 
 
 def _is_node_ready(node: NodeFacts) -> bool:

@@ -10,13 +10,13 @@ from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.creation.containers import SIDES, containers_of, stated_resources
+from ganger.domain.creation.containers import SIDES, containers_of, declared_requests_or_limits
 from ganger.domain.creation.defaults import limit_range_defaults, with_pod_defaults
 from ganger.domain.kube.node_selectors import SelectorTerm
 from ganger.domain.kube.pod_affinity import REQUIRED
 from ganger.domain.kube.resources import PODS, effective_requests
 from ganger.domain.quota.objects import FlavorResource, KueuePodSet, KueueWorkload, QuotaReservation
-from ganger.domain.workloads.jobs.manifests import Section, format_path
+from ganger.domain.workloads.jobs.manifests import ManifestSection, format_path
 from ganger.domain.workloads.queues.kueue.queues import (
     amounts_in,
     labels_in,
@@ -49,7 +49,7 @@ class StoredWorkload(NamedTuple):
     replaces: str
 
 
-def read_workload(whole: Section) -> StoredWorkload:
+def read_workload(whole: ManifestSection) -> StoredWorkload:
     """Parse a Workload. Raise ValueError as a Section does."""
     metadata, spec, status = whole.at("metadata"), whole.at("spec"), whole.at("status")
     written = {each.text("name") or "main": each for each in spec.required_items("podSets")}
@@ -73,7 +73,7 @@ def read_workload(whole: Section) -> StoredWorkload:
         evicted=evicted is not None,
         checks={each.text("name"): each.text("state") for each in status.items_of("admissionChecks")},
         reservation=_read_quota_reservation(status, sets),
-        kept_out=admission_gates(whole) or _gating_condition(status),
+        kept_out=admission_gate_annotation(whole) or _gating_condition(status),
     )
     return StoredWorkload(
         workload,
@@ -90,13 +90,13 @@ def read_workload(whole: Section) -> StoredWorkload:
     )
 
 
-def admission_gates(whole: Section) -> tuple[str, str] | None:
+def admission_gate_annotation(whole: ManifestSection) -> tuple[str, str] | None:
     """Return the annotation that gates a job or a Workload before its queue, and its value."""
     gates = whole.at("metadata", "annotations").text(ADMISSION_GATES)
     return (ADMISSION_GATES, gates) if gates else None
 
 
-def _gating_condition(status: Section) -> tuple[str, str] | None:
+def _gating_condition(status: ManifestSection) -> tuple[str, str] | None:
     """Return the condition that gates it; older records have only that. Source: Kueue 0.19, IsAdmissible."""
     for each in status.items_of("conditions"):
         name, value, reason = map(each.text, ("type", "status", "reason"))
@@ -107,7 +107,7 @@ def _gating_condition(status: Section) -> tuple[str, str] | None:
     return None
 
 
-def _unmodelled_topology_fields(request: Section) -> Iterator[tuple[str, str]]:
+def _unmodelled_topology_fields(request: ManifestSection) -> Iterator[tuple[str, str]]:
     values = {name: request.text(name) for name in ("podSetSliceRequiredTopology", "podSetGroupName")}
     values[_LAYERS] = ", ".join(each.text("topology") for each in request.items_of(_LAYERS))
     return ((format_path((*request.path, name)), value) for name, value in values.items() if value)
@@ -115,10 +115,10 @@ def _unmodelled_topology_fields(request: Section) -> Iterator[tuple[str, str]]:
 
 def format_claim_names(spec: Mapping[str, Any]) -> str:
     """Join the names of a Pod's `resourceClaims`. Kueue's Configuration decides what quota they need."""
-    return ", ".join(each.text("name") for each in Section(spec).items_of("resourceClaims"))
+    return ", ".join(each.text("name") for each in ManifestSection(spec).items_of("resourceClaims"))
 
 
-def pod_set_of(name: str, count: int, spec: Section) -> KueuePodSet:
+def build_pod_set(name: str, count: int, spec: ManifestSection) -> KueuePodSet:
     """`count` Pods with this `spec`, which request what it states. Raises ValueError."""
     for container in (*spec.items_of("containers"), *spec.items_of("initContainers"), spec):
         for side in SIDES:
@@ -150,18 +150,21 @@ def pod_requests(
     for limit_range in limit_ranges:
         for container in containers_of(spec):
             sides = {
-                side: {**limit_range_defaults(limit_range, side), **stated_resources(container, side)}
+                side: {
+                    **limit_range_defaults(limit_range, side),
+                    **declared_requests_or_limits(container, side),
+                }
                 for side in SIDES
             }
             container["resources"] = sides
     return effective_requests(with_pod_defaults(spec, (), runtime_class))
 
 
-def _read_pod_set(name: str, written: Section, reclaimable: int) -> KueuePodSet:
+def _read_pod_set(name: str, written: ManifestSection, reclaimable: int) -> KueuePodSet:
     count, topology = max(written.number("count", 1) - reclaimable, 0), written.at("topologyRequest")
     least = written.number("minCount", None)
     return replace(
-        pod_set_of(name, count, written.at("template", "spec")),
+        build_pod_set(name, count, written.at("template", "spec")),
         min_count=None if least is None else min(least, count),
         required_topology=topology.text("required") or None,
         wants_topology=any(topology.fields.get(field) for field in _TOPOLOGY_FIELDS),
@@ -169,8 +172,8 @@ def _read_pod_set(name: str, written: Section, reclaimable: int) -> KueuePodSet:
 
 
 def _pod_set_assignments(
-    status: Section, sets: Mapping[str, KueuePodSet]
-) -> list[tuple[KueuePodSet, int, Section]]:
+    status: ManifestSection, sets: Mapping[str, KueuePodSet]
+) -> list[tuple[KueuePodSet, int, ManifestSection]]:
     """Each admitted pod set, with the number of Pods for which its `resourceUsage` was written."""
     found = []
     for each in status.at("admission").items_of("podSetAssignments"):
@@ -180,7 +183,9 @@ def _pod_set_assignments(
     return found
 
 
-def _read_quota_reservation(status: Section, sets: Mapping[str, KueuePodSet]) -> QuotaReservation | None:
+def _read_quota_reservation(
+    status: ManifestSection, sets: Mapping[str, KueuePodSet]
+) -> QuotaReservation | None:
     if not (queue := status.at("admission").text("clusterQueue")):
         return None
     usage: dict[FlavorResource, int] = {}
@@ -199,7 +204,7 @@ def _read_quota_reservation(status: Section, sets: Mapping[str, KueuePodSet]) ->
 
 
 def _counted_requests_per_pod(
-    status: Section, sets: Mapping[str, KueuePodSet]
+    status: ManifestSection, sets: Mapping[str, KueuePodSet]
 ) -> dict[str, Mapping[str, int]]:
     totals = [
         (pods, pods.count, each.at("resources"))

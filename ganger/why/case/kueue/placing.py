@@ -3,12 +3,12 @@
 from collections.abc import Iterator, Sequence
 
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.resources import PODS, to_stored_amount
+from ganger.domain.kube.resources import PODS, to_int64_or_text
 from ganger.domain.log.events import PodDeleted
 from ganger.domain.quota.answers import FitGrade, FlavorGrade
 from ganger.domain.quota.objects import KueuePodSet, ResourceFlavor, ResourceGroup
 from ganger.domain.workloads.read_kinds.kueue import RESOURCE_FLAVOR
-from ganger.domain.workloads.read_kinds.objects import object_of
+from ganger.domain.workloads.read_kinds.objects import find_manifest
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import fewer_pods_remedy
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
@@ -53,8 +53,8 @@ def _best_candidate_flavor(queued: QueuedWorkload, pod_set: str, group: Resource
 
     def distance(each: FlavorGrade) -> tuple[bool, ...]:
         """Return a sort key. Of the flavors that a job must wait for, it gets the first once all are free."""
-        is_given = each.chosen and (each.grade >= FitGrade.PREEMPTS or not each.can_serve)
-        return not each.can_serve, not is_given, each.out is not None
+        is_given = each.chosen and (each.grade >= FitGrade.PREEMPTS or not each.fits_if_quota_is_unused)
+        return not each.fits_if_quota_is_unused, not is_given, each.out is not None
 
     best = min(tried, key=distance, default=None)
     return group.flavors[0] if best is None else best.flavor
@@ -73,7 +73,7 @@ def flavor_placings_of(queued: QueuedWorkload) -> dict[str, QueueAdditions]:
 
 def _placing_for_flavors(queued: QueuedWorkload, flavors: Sequence[str]) -> QueueAdditions:
     specs = [
-        (object_of(queued.case.state, RESOURCE_FLAVOR, name) or {}).get("spec") or {} for name in flavors
+        (find_manifest(queued.case.state, RESOURCE_FLAVOR, name) or {}).get("spec") or {} for name in flavors
     ]
     return QueueAdditions(
         {key: value for spec in specs for key, value in (spec.get("nodeLabels") or {}).items()},
@@ -85,7 +85,7 @@ def shape_in_flavors(pods: KueuePodSet, flavors: Sequence[ResourceFlavor]) -> Po
     """Return the shape that a Pod of `pods` has once Kueue has given it `flavors`."""
     labels = {label: value for each in flavors for label, value in each.node_labels.items()}
     requests = (
-        (name, to_stored_amount(each))
+        (name, to_int64_or_text(each))
         for name, each in sorted(pods.requests.items())
         if each and name != PODS
     )

@@ -16,7 +16,7 @@ from ganger.domain.quota.admission import AdmissionPredictor
 from ganger.domain.quota.answers import Admission, FitGrade, FlavorGrade, QueueStop, ResourceGrade, Settlement
 from ganger.domain.quota.cycles import run_until_settled
 from ganger.domain.quota.objects import ClusterQueue, FlavorResource, KueueWorkload, QuotaNode, QuotaObjects
-from ganger.domain.quota.stops import cluster_queue_of
+from ganger.domain.quota.stop_reasons import cluster_queue_of
 from ganger.domain.quota.tree import QuotaTree
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.workloads.jobs.job_view import view_of
@@ -25,7 +25,7 @@ from ganger.domain.workloads.queues.kueue.job_workloads import workload_of
 from ganger.domain.workloads.queues.kueue.reading import kueue_reading, quota_objects
 from ganger.domain.workloads.queues.kueue.topology import TopologyRoom
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD, WORKLOAD_PRIORITY_CLASS
-from ganger.domain.workloads.read_kinds.objects import object_of
+from ganger.domain.workloads.read_kinds.objects import find_manifest
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.kueue.stored import condition_of, is_finished_or_remote, stored_workload
 
@@ -84,7 +84,7 @@ class KueueSnapshot:
     def _quota_releases(self) -> Iterator[tuple[int, QuotaNode]]:
         for key, each in self.objects.workloads.items():
             if (each.finished or each.evicted) and (queue := cluster_queue_of(self.objects, each)):
-                manifest = object_of(self._case.state, KUEUE_WORKLOAD, key) or {}
+                manifest = find_manifest(self._case.state, KUEUE_WORKLOAD, key) or {}
                 ended = condition_of(manifest, "Finished" if each.finished else "QuotaReserved")
                 if "lastTransitionTime" in ended:
                     yield parse_rfc3339(ended["lastTransitionTime"]), self.cohort_root_of(queue)
@@ -232,7 +232,7 @@ class QueuedWorkload:
         grades = self.queues.admissions.predict(workload).grades
         if not grades or any(each.min_count for each in workload.pod_sets):
             return None
-        return {each.flavor for each in grades if each.can_serve}
+        return {each.flavor for each in grades if each.fits_if_quota_is_unused}
 
     def shares_quota_with(self, other: KueueWorkload) -> bool:
         """Whether `other` is in the same ClusterQueue, or in the same tree of cohorts."""

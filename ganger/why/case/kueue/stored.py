@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.domain.workloads.read_kinds.objects import object_of
+from ganger.domain.workloads.read_kinds.objects import find_manifest
 from ganger.domain.workloads.trimming.declaration import REPLACED_SLICE
 from ganger.why.case.case import Case
 
@@ -20,7 +20,7 @@ def _find_stored_workload(case: Case) -> dict[str, Any] | None:
 
     groups = case.job.groups or (case.unit.group if case.unit else None,)
     keys = (each.key.removesuffix(suffixed_gang_key("", "Kueue")) for each in groups if each and each.foreign)
-    found = [manifest for key in keys if (manifest := object_of(case.state, KUEUE_WORKLOAD, key))]
+    found = [manifest for key in keys if (manifest := find_manifest(case.state, KUEUE_WORKLOAD, key))]
     return min(
         found, key=lambda each: (has_finished(each), not _is_pending_elastic_slice(each)), default=None
     )

@@ -91,7 +91,7 @@ def with_stalled_jobs(
     other_remedies = (finding if can_wait else finding.without_wait_remedy()).remedies
     may_end = None if all(each.has_time_limit for each in relevant) else False
     return replace(
-        finding.with_early_clauses(clauses),
+        finding.with_clauses_after_first(clauses),
         remedies=(*steps, *other_remedies),
         is_used_by_others=finding.is_used_by_others if can_wait else may_end,
     )

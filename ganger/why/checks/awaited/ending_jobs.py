@@ -14,8 +14,8 @@ from ganger.domain.scheduling.gpu.expected_ends import is_expected_to_end
 from ganger.domain.state.asks import demand_of
 from ganger.domain.state.deadlines import max_run_seconds
 from ganger.domain.state.objects import POD_GROUP, Pod
-from ganger.domain.state.refused import Demand
-from ganger.domain.workloads.jobs.ownership import ownership_in
+from ganger.domain.state.refused_entities import Demand
+from ganger.domain.workloads.jobs.ownership import ownership_index_for
 from ganger.domain.workloads.jobs.registry import REPEATING_KINDS, readers_in
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.kueue.lookup import queued_workload
@@ -71,7 +71,7 @@ def _pod_ends_by_owner_kind(case: Case) -> dict[str, bool]:
     ):
         for key in state.read_objects.get(reader.declared.name, ()):
             ref = Ref.parse(f"{reader.declared.kind.name}/{key}")
-            job = ownership_in(state, case.makers, ref.namespace).jobs.get(ref)
+            job = ownership_index_for(state, case.makers, ref.namespace).jobs.get(ref)
             records = (record for part in (job.subtree() if job else ()) for record in part.records)
             ends |= {each.key: bool(reader.ends) for each in records if isinstance(each, Pod)}
     return ends
@@ -91,7 +91,7 @@ def running_job_of(case: Case, pod: Pod) -> Ref:
         return Ref.parse(pod.subject)
     if job.kind not in REPEATING_KINDS:
         return job
-    *_, run, _ = ownership_in(case.state, case.makers, pod.namespace).node_of[pod.subject].owner_chain
+    *_, run, _ = ownership_index_for(case.state, case.makers, pod.namespace).node_of[pod.subject].owner_chain
     return run.ref
 
 
@@ -138,7 +138,7 @@ def waits_only_for_other_jobs(findings: Sequence[Finding]) -> bool:
         bool(findings)
         and findings[0].code in _CONTENTION_CODES
         and findings[0].is_blocking
-        and findings[0].is_shortage
+        and findings[0].lacks_what_others_use
         and not is_under_way
     )
 
@@ -170,7 +170,7 @@ def fits_when_jobs_end(case: Case) -> bool | None:
         state, entity = (plan := planned_job(case)).trial.state, plan.entity
     if entity is None or (demand := demand_of(state, entity)) is None:
         return None
-    pods = list(state.pending_of(entity))
+    pods = list(state.pending_pods_of(entity))
     if state.has_claims(pods):  # devices are not among the resources of a node
         return None
     if entity.is_pod and (waiting := case.job.pending):
@@ -231,7 +231,7 @@ def strict_fifo_blocker(queued: "QueuedWorkload") -> tuple[str | None, bool | No
     True)`.
     """
     from ganger.domain.quota.order import queue_sort_key
-    from ganger.domain.quota.stops import cluster_queue_of
+    from ganger.domain.quota.stop_reasons import cluster_queue_of
 
     objects, queue = queued.objects, queued.queue
     if queue is None or queue.queueing_strategy != "StrictFIFO":
@@ -295,7 +295,11 @@ def _pod_set_demands(queued: "QueuedWorkload") -> Iterator[Demand]:
     from ganger.why.case.kueue.placing import shape_in_flavors
 
     for pods in queued.workload.pod_sets:
-        grades = (each for each in queued.admission.grades if each.pod_set == pods.name and each.can_serve)
+        grades = (
+            each
+            for each in queued.admission.grades
+            if each.pod_set == pods.name and each.fits_if_quota_is_unused
+        )
         shape = shape_in_flavors(pods, [queued.objects.flavors[each.flavor] for each in grades][:1])
         needed = 1 if frees_room_for_own_pods(queued.case) else pods.min_count or pods.count
         yield Demand(((shape, needed),), needed, 0, "", pods.required_topology)

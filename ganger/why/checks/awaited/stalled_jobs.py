@@ -77,7 +77,7 @@ def job_end_edits(case: Case, jobs: Iterable[Ref]) -> tuple[Edit, ...]:
         edits += (DeleteObject(POD.name, pod.key) for pod in other.job.pods)
         own = {pod.key for pod in other.job.pods}
         for root in other.job.groups:
-            if own.issuperset(pod.key for pod in case.state.bound_below(root.kind, root.key)):
+            if own.issuperset(pod.key for pod in case.state.bound_pods_below(root.kind, root.key)):
                 groups = reversed(list(case.state.forest.tree(root).groups()))
                 edits += (DeleteObject(group.kind, group.key) for group in groups)
         if (workload := _unfinished_workload(other)) is not None:

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.state.objects import Pod
-from ganger.domain.state.pre_bind import binding_blocker
+from ganger.domain.state.pre_bind import find_binding_blocker
 from ganger.domain.volumes.facts import VolumeClaimFacts
 from ganger.domain.workloads.reporters.binder import provisioning_failure
 from ganger.why.case.case import Case
@@ -60,7 +60,7 @@ class ClaimsNotReady(Check):
             which = f" for PersistentVolumeClaim {chosen.name}" if named else ""
             awaited = f"{_describe_provisioner(case, chosen)} has yet to create a volume{which}"
         elif (node := pod.node or pod.nominated) and not is_refused:
-            found = binding_blocker(case.state, replace(pod, node=node))
+            found = find_binding_blocker(case.state, replace(pod, node=node))
             if found is None or found.waits_for is None:
                 return None
             awaited = f"the binding waits for {found.waits_for}"

@@ -17,7 +17,7 @@ from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy
 from ganger.domain.findings.phrase import Phrase, Private, Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.operators import Operator
+from ganger.domain.workloads.jobs.operators import OperatorSignature
 from ganger.domain.workloads.read_kinds.gang_queues import BIND_REQUEST, KAI_LAST_START, KAI_POD_GROUP
 from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
 from ganger.domain.workloads.reporters.binder import parse_bind_failure
@@ -101,7 +101,7 @@ def _creation_time(request: Mapping[str, Any]) -> int:
 
 def _waiting_for_binder_fault(case: Case, since: int, evidence: str) -> PodFault:
     is_late = bool(since) and case.now - since > _BINDER_TIMEOUT_US
-    check = check_program_runs_remedy(case, Program("KAI's binder", Operator("binder")))
+    check = check_program_runs_remedy(case, Program("KAI's binder", OperatorSignature("binder")))
     check = replace(check, kind="startBinder", commands=check.commands if check.subjects else (_FIND_BINDER,))
     return PodFault(
         KaiBinder.codes[1],

@@ -28,7 +28,7 @@ class ShortGang(Check):
         root = case.state.group_of(entity.name) if entity is not None and entity.is_short else None
         if root is None:
             return
-        bound = count_noun(len(case.state.bound_below(root.kind, root.key)), "member")
+        bound = count_noun(len(case.state.bound_pods_below(root.kind, root.key)), "member")
         needs = root.min_count if root.kind == POD_GROUP else count_noun(root.min_count, "whole group")
         yield Finding(
             code=self.codes[0],

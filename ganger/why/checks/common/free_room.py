@@ -14,13 +14,13 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import PODS
 from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.node_columns import AmountArray
-from ganger.domain.nodes.pods_that_fit import pods_that_fit_each
+from ganger.domain.nodes.pods_that_fit import count_pods_that_fit_per_node
 from ganger.domain.scheduling.gpu.rack import affinity_topology_key
 from ganger.domain.state.asks import count_missing_pods, demand_of
 from ganger.domain.state.gpu.minimum import irreplaceable_members
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
-from ganger.domain.state.refused import Demand
+from ganger.domain.state.refused_entities import Demand
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.jobs.reader import JobPart
@@ -100,7 +100,7 @@ class FreeRoom:
                 (self._free_per_node(name), int(amount)) for name, amount in asked if only in (None, name)
             )
             allowed = node_eligibility(self._usage, shape).allowed | self._on_all_nodes
-            yield pods_that_fit_each(resources, np.where(allowed, count, 0)), count
+            yield count_pods_that_fit_per_node(resources, np.where(allowed, count, 0)), count
 
     def _free_per_node(self, resource: str) -> AmountArray:
         """Return the free `resource` of each node as Python ints, since a request can exceed 64 bits."""
@@ -157,7 +157,7 @@ def describe_oversized_group(state: State, pods: Sequence[Pod], group: Group | N
             return obstacles[0]
         if part.topology_key is None or state.has_bound_pods(part):
             return ()
-        leaves = set(state.leaves_of(part.kind, part.key))
+        leaves = set(state.leaf_group_keys(part.kind, part.key))
         own = [pod for pod in pods if pod.group in leaves]
         if not 0 < (most := room.count_in_best_domain(own, part.topology_key)) < min(needed, len(own)):
             return ()
@@ -181,7 +181,10 @@ def shrinking_remedy_kinds(state: State, pods: Sequence[Pod], job: JobView) -> f
             if any(pod.spec.entries or state.requests_served_by_devices(pod.spec) for pod in others)
             else SHRINKING_KINDS
         )
-    totals, room = state.nodes.totals(), FreeRoom(state, is_empty=True, on_all_nodes=True)
+    totals, room = (
+        state.nodes.allocatable_and_used_totals(),
+        FreeRoom(state, is_empty=True, on_all_nodes=True),
+    )
     shapes = {pod.spec.shape: pod for pod in pods}
     if not pods or not all(totals.get(name) for shape in shapes for name, amount in shape.requests if amount):
         return frozenset()
@@ -200,7 +203,7 @@ def shrinking_remedy_kinds(state: State, pods: Sequence[Pod], job: JobView) -> f
 def pods_end_one_by_one(case: Case) -> bool:
     """Return True if the job's Pods make room for its next ones, as in a batch Job or a rollout."""
     job = case.job
-    return bool(job.parts) and (_is_batch_job(job.parts[0]) or job.replicas != job.wanted)
+    return bool(job.parts) and (_is_batch_job(job.parts[0]) or job.replicas_without_surge != job.wanted)
 
 
 def _is_batch_job(part: JobPart) -> bool:

@@ -14,7 +14,7 @@ from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.redaction.pseudonyms import is_like_pseudonym
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.operators import WATCHED, Operator, looks_like_operator
+from ganger.domain.workloads.jobs.operators import WATCHED, OperatorSignature, looks_like_operator
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.jobs.reader import JobPart
 from ganger.domain.workloads.jobs.readers.apps import DeploymentReader
@@ -23,7 +23,7 @@ from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
 from ganger.why.checks.started import failing_containers, is_pod_running
 
-KUBE_CONTROLLER_MANAGER: Final = Operator("kube-controller-manager")
+KUBE_CONTROLLER_MANAGER: Final = OperatorSignature("kube-controller-manager")
 _WORD: Final = re.compile(r"[A-Z]+(?![a-z])|[A-Z][a-z]*")
 _GENERIC_KIND_WORDS: Final = frozenset("app application cluster deployment job run service set".split())
 _BY_NAME: Final = ", which by its name is the operator of this kind, "
@@ -78,7 +78,7 @@ def lacks_operator(case: Case) -> bool:
     return found is None or found.ignores_namespace(case.ref.namespace) or is_operator_down(case)
 
 
-def operator_pod(case: Case, operator: Operator) -> Ref | None:
+def operator_pod(case: Case, operator: OperatorSignature) -> Ref | None:
     """Return the operator's Pod whose log is most useful for the job; None if no Pod was found."""
     found = _best_installation(case, operator)
     return Ref.parse(_preferred_operator_pod(case, found).subject) if found and found.pods else None
@@ -103,17 +103,19 @@ def has_no_status(part: JobPart) -> bool:
     )
 
 
-def operator_of(part: JobPart) -> Operator:
+def operator_of(part: JobPart) -> OperatorSignature:
     """Return the operator of `part`. That of an unknown kind should have a word of the kind in its name."""
     if part.declared is not None and "." not in part.declared.kind.group:
         return KUBE_CONTROLLER_MANAGER
-    if part.reader is not None and (known := part.reader.operator(part.manifest)):
+    if part.reader is not None and (known := part.reader.operator_signature(part.manifest)):
         return known
     words = (each.lower() for each in (part.ref.kind, *_WORD.findall(part.ref.kind)) if len(each) > 2)
-    return Operator("|".join(re.escape(each) for each in words if each not in _GENERIC_KIND_WORDS) or "(?!)")
+    return OperatorSignature(
+        "|".join(re.escape(each) for each in words if each not in _GENERIC_KIND_WORDS) or "(?!)"
+    )
 
 
-def _best_installation(case: Case, operator: Operator) -> _Installation | None:
+def _best_installation(case: Case, operator: OperatorSignature) -> _Installation | None:
     """Return the installation of `operator`, preferring one for the job's namespace, then a running one."""
     place = case.ref.namespace
     return min(
@@ -132,7 +134,7 @@ def _preferred_operator_pod(case: Case, installation: _Installation) -> Pod:
     return next((pod for pod in installation.pods if is_pod_running(case, pod)), installation.pods[0])
 
 
-def _diagnose_absent_operator(case: Case, operator: Operator) -> _Diagnosis:
+def _diagnose_absent_operator(case: Case, operator: OperatorSignature) -> _Diagnosis:
     top = case.job.parts[0]
     if operator is KUBE_CONTROLLER_MANAGER or top.reader is None:
         return _Diagnosis()  # a managed cluster does not show its control plane
@@ -141,7 +143,7 @@ def _diagnose_absent_operator(case: Case, operator: Operator) -> _Diagnosis:
     if not _were_all_pods_read(case):
         return _Diagnosis([("ganger cannot tell whether its operator runs: not all Pods were read",)])
     name = top.reader.controller
-    if top.reader.operator(top.manifest) is None:
+    if top.reader.operator_signature(top.manifest) is None:
         clause = f"no Pod is named like an operator of {top.ref.kind}, so it may not be installed"
         name = f"the operator of {top.ref.kind}"
     elif has_no_status(top):
@@ -153,7 +155,9 @@ def _diagnose_absent_operator(case: Case, operator: Operator) -> _Diagnosis:
     return _Diagnosis([(clause,)], [Remedy(kind="checkController", phrase=(step,), commands=(look,))])
 
 
-def _diagnose_installed_operator(case: Case, operator: Operator, installation: _Installation) -> _Diagnosis:
+def _diagnose_installed_operator(
+    case: Case, operator: OperatorSignature, installation: _Installation
+) -> _Diagnosis:
     clauses, remedies = (
         _diagnose_operator_pod(case, _preferred_operator_pod(case, installation))
         if installation.pods

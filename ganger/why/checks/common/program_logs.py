@@ -13,7 +13,7 @@ from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.operators import Operator
+from ganger.domain.workloads.jobs.operators import OperatorSignature
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import condition_of, stored_workload
@@ -35,18 +35,18 @@ class Program(NamedTuple):
     """A program, and how its Pods are named. `usual_logs` is the command for its default installation."""
 
     name: str
-    pods: Operator = Operator("(?!)")
+    pods: OperatorSignature = OperatorSignature("(?!)")
     usual_logs: str = ""
 
 
 def _control_plane_program(name: str) -> Program:
     logs = kubectl("logs", "-l", f"component={name}", "--tail=100", namespace="kube-system")
-    return Program(name, Operator(name), logs)
+    return Program(name, OperatorSignature(name), logs)
 
 
 KUEUE: Final = Program(
     "Kueue's controller",
-    Operator("kueue-controller"),
+    OperatorSignature("kueue-controller"),
     kubectl("logs", "deployment/kueue-controller-manager", namespace="kueue-system"),
 )
 
@@ -73,7 +73,7 @@ def scheduler_program(name: str) -> Program:
     if name == DEFAULT_SCHEDULER:
         return _control_plane_program("kube-scheduler")
     return Program(
-        f"the scheduler {name}", Operator(re.escape(f"{name.removesuffix('-scheduler')}-scheduler"))
+        f"the scheduler {name}", OperatorSignature(re.escape(f"{name.removesuffix('-scheduler')}-scheduler"))
     )
 
 

@@ -176,7 +176,7 @@ def _last_warning_of_deleted_pod(case: Case) -> tuple[Ref, Quoted] | None:
         if (about := each["about"])["kind"] == "Pod" and any(own.fullmatch(about["name"]) for own in names)
     }:
         pod, events = Ref("Pod", case.ref.namespace, name), case.kube_events_about(uid)
-        said = kubelet.unresolved_warning(events) or kubelet.warning_after_start(events)
+        said = kubelet.unresolved_startup_warning(events) or kubelet.warning_after_start(events)
         if said and created and rfc3339(said.since) >= str(created) and pod.key not in case.state.pods:
             found.append((pod, said))
     return max(found, key=lambda each: each[1].last, default=None)

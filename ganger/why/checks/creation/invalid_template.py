@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from ganger.domain.admission.pods import pod_faults, set_defaults
 from ganger.domain.admission.priority import NO_CLASS, SYSTEM_CLASSES
-from ganger.domain.creation.containers import Json, containers_of, stated_resources
+from ganger.domain.creation.containers import Json, containers_of, declared_requests_or_limits
 from ganger.domain.creation.defaults import limit_range_defaults
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Remedy
@@ -72,11 +72,14 @@ def _pod_spec_errors(spec: Json) -> list[str]:
 
 def _low_default_limit_objections(case: Case, pods: MissingPods) -> Iterator[Objection]:
     for container in containers_of(pods.asked):
-        for resource, request in stated_resources(container, "requests").items():
+        for resource, request in declared_requests_or_limits(container, "requests").items():
             givers = (
                 each for each in case.objects(LIMIT_RANGE) if resource in limit_range_defaults(each, "limits")
             )
-            if resource in stated_resources(container, "limits") or (giver := next(givers, None)) is None:
+            if (
+                resource in declared_requests_or_limits(container, "limits")
+                or (giver := next(givers, None)) is None
+            ):
                 continue
             if to_milli(limit := limit_range_defaults(giver, "limits")[resource]) < to_milli(request):
                 ref = Ref(LIMIT_RANGE.name, case.ref.namespace, giver["metadata"]["name"])
@@ -92,10 +95,10 @@ def _low_default_limit_objections(case: Case, pods: MissingPods) -> Iterator[Obj
 def _limit_equals_request_remedy(case: Case, resource: str) -> Remedy:
     def change(spec: dict[str, Any]) -> None:
         for each in containers_of(spec):
-            if resource in stated_resources(each, "requests"):
+            if resource in declared_requests_or_limits(each, "requests"):
                 each["resources"]["limits"] = {
-                    resource: stated_resources(each, "requests")[resource],
-                    **stated_resources(each, "limits"),
+                    resource: declared_requests_or_limits(each, "requests")[resource],
+                    **declared_requests_or_limits(each, "limits"),
                 }
 
     return resubmit_remedy(case, f"with limits.{resource} equal to the request", change)

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Any, Final
 
-from ganger.domain.creation.pod_security import ENFORCE_LABEL, violations
+from ganger.domain.creation.pod_security import ENFORCE_LABEL, pod_security_violations
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl_on_object
 from ganger.domain.findings.edits import ChangeObject, Manifest
@@ -32,7 +32,7 @@ class PodSecurity(TemplateCheck):
         refusal = self.reported_refusal(case)
         # Without a label, the API server has a default level, which only its message shows.
         level = _enforced_level(case) or (refusal.name if refusal else "privileged")
-        if found := violations(pods.spec, level):
+        if found := pod_security_violations(pods.spec, level):
 
             def change(spec: dict[str, Any]) -> None:
                 spec.update(dict.fromkeys(found, False))
@@ -42,14 +42,16 @@ class PodSecurity(TemplateCheck):
                 remedy = resubmit_remedy(case, f"without {first_few(found)}", change)
             clauses = (_enforced_level_clause(case, level), (f"it forbids {first_few(found)}",))
             yield Objection(
-                clauses, (remedy, _lower_level_remedy(case, violations(pods.spec, "baseline"))), level
+                clauses,
+                (remedy, _lower_level_remedy(case, pod_security_violations(pods.spec, "baseline"))),
+                level,
             )
 
     def objection_from_event(self, case: Case, refusal: CreationRefusal) -> Objection | None:
         if _enforced_level(case) not in (None, refusal.name):
             return None
         if case.original is not None and any(
-            violations(pods.spec, refusal.name) for pods in pods_to_create(case.original).pods
+            pod_security_violations(pods.spec, refusal.name) for pods in pods_to_create(case.original).pods
         ):
             return None  # the template was the cause, and the copy has another one
         remedy = resubmit_remedy(case, f"so that it meets the level {refusal.name}")

@@ -10,9 +10,9 @@ from ganger.domain.creation.containers import Json
 from ganger.domain.creation.quotas import (
     POD_OBJECTS,
     QuotaDemand,
-    is_in_scope,
+    is_pod_in_quota_scope,
+    parse_quota_amounts,
     pod_quota_usage,
-    quota_amounts,
 )
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
@@ -49,7 +49,7 @@ def usage_by_quota(case: Case, quotas: Sequence[Json]) -> dict[str, QuotaUse]:
     uses = {}
     for quota in quotas:
         seen = QuotaUse(_pod_usages_in_scope(before, quota), Counter())
-        unseen = Counter(quota_amounts((quota.get("status") or {}).get("used"))) - seen.total()
+        unseen = Counter(parse_quota_amounts((quota.get("status") or {}).get("used"))) - seen.total()
         pods = seen.pods
         if case.original is not None:
             pods = [each for each in _pod_usages_in_scope(now, quota) if each[0].deletion is None]
@@ -81,7 +81,7 @@ def _has_ended_for_quota(case: Case, pod: Pod) -> bool:
 def _pod_usages_in_scope(
     counted: Sequence[tuple[Pod, Json, dict[str, int]]], quota: Json
 ) -> list[tuple[Pod, dict[str, int]]]:
-    return [(pod, usage) for pod, spec, usage in counted if is_in_scope(spec, quota)]
+    return [(pod, usage) for pod, spec, usage in counted if is_pod_in_quota_scope(spec, quota)]
 
 
 # The other jobs that wait for the ResourceQuotas of a namespace.
@@ -97,7 +97,7 @@ def missing_pod_quota_demands(case: Case, quotas: Mapping[str, Json]) -> list[Qu
             {
                 name: pod_quota_usage(pods.spec)
                 for name, quota in quotas.items()
-                if is_in_scope(pods.spec, quota)
+                if is_pod_in_quota_scope(pods.spec, quota)
             },
         )
         for pods in pods_to_create(case).pods

@@ -10,11 +10,11 @@ from ganger.domain.creation.containers import Json, containers_of
 from ganger.domain.creation.quotas import (
     POD_OBJECTS,
     QuotaDemand,
-    admitted_pod_counts,
     base_resource_name,
+    containers_missing_resources,
+    count_pods_within_quota,
     hard_limits,
-    missing_required_resources,
-    quota_amounts,
+    parse_quota_amounts,
     total_quota_demand,
 )
 from ganger.domain.findings.codes import Code
@@ -22,14 +22,14 @@ from ganger.domain.findings.commands import kubectl_patch
 from ganger.domain.findings.edits import ChangeObject, DeleteObject
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few, join_phrases
-from ganger.domain.kube.readable_amounts import gpus_first_key, round_quota
+from ganger.domain.kube.readable_amounts import gpus_first_key, round_up_to_quota_unit
 from ganger.domain.kube.resources import to_quantity
 from ganger.domain.kube.wording import first_few
 from ganger.domain.workloads.creation.invalid_quantities import invalid_quantity_message
 from ganger.domain.workloads.creation.missing_pods import MissingPods, spare_pod_count
 from ganger.domain.workloads.creation.object_counts import exceeded_object_quotas
 from ganger.domain.workloads.creation.refusals import CreationRefusal
-from ganger.domain.workloads.jobs.ownership import ownership_in
+from ganger.domain.workloads.jobs.ownership import ownership_index_for
 from ganger.domain.workloads.read_kinds.policies import (
     LIMIT_RANGE,
     RESOURCE_QUOTA,
@@ -71,7 +71,7 @@ class QuotaGap(NamedTuple):
     @property
     def sufficient_limit(self) -> str:
         return self.format_amount(
-            round_quota(base_resource_name(self.name), self.used + self.refused + self.needed)
+            round_up_to_quota_unit(base_resource_name(self.name), self.used + self.refused + self.needed)
         )
 
     @property
@@ -130,7 +130,7 @@ class QuotaExceeded(CreationCheck):
             yield _quota_exceeded_finding(case, count, demands, quotas, uses, refusal)
         elif refusal is not None and refusal.name in quotas:
             # The template is not known, or a webhook adds to it. The Event reports what one Pod takes.
-            each = {refusal.name: quota_amounts(refusal.quantities("requested"))}
+            each = {refusal.name: parse_quota_amounts(refusal.quota_quantities("requested"))}
             is_larger = all(
                 any(
                     amount > demand.each.get(refusal.name, {}).get(name, 0)
@@ -159,7 +159,7 @@ class QuotaExceeded(CreationCheck):
 
 def _quota_has_enough_left(quota: Json, needed: Counter[str]) -> bool:
     """Whether the status of `quota` shows that `needed` is left."""
-    used = quota_amounts((quota.get("status") or {}).get("used"))
+    used = parse_quota_amounts((quota.get("status") or {}).get("used"))
     return all(
         needed[name] <= max(hard - used.get(name, hard), 0) for name, hard in hard_limits(quota).items()
     )
@@ -174,7 +174,7 @@ def _refused_pod_count(
 ) -> int:
     used = {name: use.total(staying=staying) for name, use in uses.items()}
     free = {q: {name: hard - used[q][name] for name, hard in hard_limits(quotas[q]).items()} for q in quotas}
-    return sum(each.number for each in demands) - sum(admitted_pod_counts(demands, free))
+    return sum(each.number for each in demands) - sum(count_pods_within_quota(demands, free))
 
 
 def _quota_exceeded_finding(
@@ -198,7 +198,7 @@ def _quota_exceeded_finding(
     agrees = None
     if refusal is not None and count is not None:
         agrees = any(
-            gap.quota.name == refusal.name and gap.name in refusal.quantities("limited") for gap in gaps
+            gap.quota.name == refusal.name and gap.name in refusal.quota_quantities("limited") for gap in gaps
         )
     shares = {gap: _usage_by_job(gap, uses[gap.quota.name], users) for gap in gaps}
     jobs = [
@@ -232,7 +232,7 @@ def _quota_exceeded_finding(
         from ganger.why.case.job_edits import fewer_pods_remedy
 
         whole = {name: hard_limits(quota) for name, quota in quotas.items()}
-        too_many = sum(each.number for each in demands) - sum(admitted_pod_counts(demands, whole))
+        too_many = sum(each.number for each in demands) - sum(count_pods_within_quota(demands, whole))
         finding = replace(
             finding, remedies=(*finding.remedies, *filter(None, [fewer_pods_remedy(case, by=too_many)]))
         )
@@ -272,7 +272,9 @@ def _quota_gaps(
 
 
 def _finding_from_event(case: Case, refusal: CreationRefusal) -> Finding:
-    hard, used, asked = (quota_amounts(refusal.quantities(word)) for word in ("limited", "used", "requested"))
+    hard, used, asked = (
+        parse_quota_amounts(refusal.quota_quantities(word)) for word in ("limited", "used", "requested")
+    )
     quota = _quota_ref(case, refusal.name)
     clauses = tuple(
         QuotaGap(quota, name, hard[name], used.get(name, 0), asked.get(name, 0)).shortage_clause
@@ -294,7 +296,7 @@ def _quota_ref(case: Case, name: str) -> Ref:
 def _job_by_pod_key(case: Case, uses: Mapping[str, QuotaUse]) -> dict[str, Ref]:
     """The job of each Pod that a quota counts, by key. A Pod without an owner stands for itself."""
     makers = case.makers
-    node_of = ownership_in(case.state, makers, case.ref.namespace).node_of
+    node_of = ownership_index_for(case.state, makers, case.ref.namespace).node_of
     users = {
         pod.key: node.owner_chain[-1].ref if (node := node_of.get(pod.subject)) else Ref.parse(pod.subject)
         for use in uses.values()
@@ -366,7 +368,7 @@ class QuotaNeedsResources(TemplateCheck):
         if not case.has_read_kind(LIMIT_RANGE) and case.job.pods and self.reported_refusal(case) is None:
             return  # other Pods passed, so a LimitRange that was not read may well set the values
         for quota in case.objects(RESOURCE_QUOTA):
-            if lacking := missing_required_resources(pods.spec, quota):
+            if lacking := containers_missing_resources(pods.spec, quota):
                 containers = first_few(dict.fromkeys(each for some in lacking.values() for each in some))
                 yield _unset_resources_objection(
                     case, quota["metadata"]["name"], ", ".join(lacking), f"container {containers}"

@@ -13,8 +13,8 @@ from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import its_pods_clause
 from ganger.domain.workloads.creation.missing_pods import (
-    Creation,
     MissingPods,
+    PendingCreation,
     pending_creation_of,
     spare_pod_count,
 )
@@ -71,11 +71,11 @@ class TemplateCheck(CreationCheck):
                 yield from awaits_retry_findings(case, refusal)
 
 
-def pods_to_create(case: Case) -> Creation:
+def pods_to_create(case: Case) -> PendingCreation:
     return case.cached(_compute_pods_to_create)
 
 
-def _compute_pods_to_create(case: Case) -> Creation:
+def _compute_pods_to_create(case: Case) -> PendingCreation:
     return pending_creation_of(case.state, case.job)
 
 

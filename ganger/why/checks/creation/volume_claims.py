@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from ganger.domain.admission.claims.volume_claims import default_storage_class
+from ganger.domain.admission.claims.volume_claims import default_storage_class_name
 from ganger.domain.creation.quotas import hard_limits
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding
@@ -12,11 +12,11 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.resources import to_quantity
 from ganger.domain.workloads.creation.claim_limits import (
     NewClaims,
-    broken_claim_bounds,
     claims_for_missing_pods,
-    quota_limits_claims,
+    is_quota_on_claims,
     quota_needed_by_claims,
     quota_used_by_claims,
+    violated_limit_range_bounds,
 )
 from ganger.domain.workloads.creation.missing_pods import spare_pod_count
 from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
@@ -40,7 +40,7 @@ class VolumeClaimsRefused(CreationCheck):
             for pods in pods_to_create(case).pods
             if any("ephemeral" in one for one in pods.spec.get("volumes") or ())
         ]
-        default = (default_storage_class(case.trial().new_batch()) or "") if roles else ""
+        default = (default_storage_class_name(case.trial().new_batch()) or "") if roles else ""
         claims = [
             each for pods in roles for each in claims_for_missing_pods(case.state, case.job, pods, default)
         ]
@@ -52,7 +52,7 @@ class VolumeClaimsRefused(CreationCheck):
 
 def _quota_objections(case: Case, claims: Sequence[NewClaims]) -> Iterator[Objection]:
     needed, gaps = quota_needed_by_claims(claims, spare_pod_count(case.job)), list[QuotaGap]()
-    for quota in filter(quota_limits_claims, case.objects(RESOURCE_QUOTA)):
+    for quota in filter(is_quota_on_claims, case.objects(RESOURCE_QUOTA)):
         used = quota_used_by_claims((case.original or case).state, case.state, quota)
         ref = Ref(RESOURCE_QUOTA.name, case.ref.namespace, quota["metadata"]["name"])
         every = (
@@ -67,7 +67,7 @@ def _limit_range_objections(case: Case, claims: Sequence[NewClaims]) -> Iterator
     for limit_range in case.objects(LIMIT_RANGE):
         ref = Ref(LIMIT_RANGE.name, case.ref.namespace, limit_range["metadata"]["name"])
         for volume, _, request in (each for each in claims if each.number > spare_pod_count(case.job)):
-            for broken in broken_claim_bounds(request.size, limit_range):
+            for broken in violated_limit_range_bounds(request.size, limit_range):
                 allows = f" allows each claim at {'least' if broken.rule == 'min' else 'most'} {broken.bound}"
                 asks = f"volume {volume} requests {to_quantity(broken.resource, request.size)}"
                 yield Objection(((ref, allows), (asks,)), (relax_bound_remedy(ref, broken),))

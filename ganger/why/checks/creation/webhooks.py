@@ -7,7 +7,7 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.workloads.creation.refusals import CreationRefusal
-from ganger.domain.workloads.jobs.readers.job_set import FOLLOWERS, is_refusal_of_follower
+from ganger.domain.workloads.jobs.readers.job_set import FOLLOWERS, is_follower_pod_refusal
 from ganger.domain.workloads.read_kinds.policies import (
     WEBHOOK_CONFIGURATIONS,
 )
@@ -37,7 +37,7 @@ class RefusedByWebhook(CreationCheck):
             )
             yield creation_refused_finding(case, refusal.code, None, [objection], refusal)
             return
-        if is_refusal_of_follower(refusal.said.message):
+        if is_follower_pod_refusal(refusal.said.message):
             if case.forked_at is None:
                 yield Finding(
                     code=refusal.code,

@@ -16,7 +16,7 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl_delete
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few, join_phrases
-from ganger.domain.kube.ages import duration_clause
+from ganger.domain.kube.ages import for_duration_suffix
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
 from ganger.domain.kube.resources import CPU
 from ganger.domain.quota.gang_queues import GangQueues, QueuedGang, QuotaOverrun
@@ -64,7 +64,7 @@ class GangQueueCheck(Check):
             return None
         tree = self.reader.read(case.state, case.manifests_at)
         if (before := case.original) is not None:
-            tree = tree.with_updated_status(self.reader.read(before.state, before.manifests_at))
+            tree = tree.with_reported_usage_adjusted(self.reader.read(before.state, before.manifests_at))
         if (gang := tree.gangs.get(unit.group.uid)) is None:
             return None
         return (tree, gang) if is_whole or not any(self._broken_hierarchy_findings(tree, gang)) else None
@@ -242,7 +242,9 @@ def _with_quota_users(
 
 def _describe_quota_user(gang: QueuedGang, amount: int, resource: str, now: int) -> Phrase:
     idle = ", without Pods" if gang.is_abandoned else ""
-    return Ref.parse(gang.job), f" ({amount_text(resource, amount)}{duration_clause(gang.since, now)}{idle})"
+    return Ref.parse(
+        gang.job
+    ), f" ({amount_text(resource, amount)}{for_duration_suffix(gang.since, now)}{idle})"
 
 
 def queue_ref(name: str) -> Ref:

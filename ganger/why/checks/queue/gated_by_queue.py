@@ -8,7 +8,7 @@ from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.kube.wording import count_noun
-from ganger.domain.workloads.gang_systems.adapter import Adapter
+from ganger.domain.workloads.gang_systems.adapter import GangSystemAdapter
 from ganger.domain.workloads.gang_systems.missing_quota import (
     parse_missing_quota,
     quota_clauses,
@@ -59,7 +59,7 @@ class GatedByQueue(Check):
             yield _over_quota_finding(unit, unit.reported.system)
 
 
-def _gated_finding(case: Case, unit: SchedulingUnit, system: Adapter) -> Finding:
+def _gated_finding(case: Case, unit: SchedulingUnit, system: GangSystemAdapter) -> Finding:
     name, group, refusal = system.system, unit.group, unit.reported.last_refusal
     if unit.reported.admitted:
         if (outside := _partial_slice_finding(case, unit)) is not None:
@@ -136,7 +136,7 @@ def _message_blames_quota(unit: SchedulingUnit) -> bool:
     return CauseKind.QUOTA in causes_in_messages([_last_refusal_message(unit)])
 
 
-def _quota_or_capacity_finding(unit: SchedulingUnit, system: Adapter) -> Finding:
+def _quota_or_capacity_finding(unit: SchedulingUnit, system: GangSystemAdapter) -> Finding:
     """Return the finding for a message of Volcano that the Queues do not explain. No test can lift it."""
     found = _over_quota_finding(unit, system)
     if unit.is_fork:
@@ -146,7 +146,7 @@ def _quota_or_capacity_finding(unit: SchedulingUnit, system: Adapter) -> Finding
     )
 
 
-def _over_quota_finding(unit: SchedulingUnit, system: Adapter) -> Finding:
+def _over_quota_finding(unit: SchedulingUnit, system: GangSystemAdapter) -> Finding:
     found = _queue_finding(
         unit, system, Code.QUEUE_QUOTA_EXCEEDED, f"{system.system} says that its queue lacks quota"
     )
@@ -162,7 +162,7 @@ def _over_quota_finding(unit: SchedulingUnit, system: Adapter) -> Finding:
 
 
 def _queue_finding(
-    unit: SchedulingUnit, system: Adapter, code: str, why: str, status: Effect = Effect.BLOCKS
+    unit: SchedulingUnit, system: GangSystemAdapter, code: str, why: str, status: Effect = Effect.BLOCKS
 ) -> Finding:
     return Finding(
         code=code,

@@ -21,9 +21,9 @@ from ganger.domain.quota.kai import (
     KaiVictim,
     diverging_ancestors,
     eviction_candidates,
-    fair_share_overruns,
+    exceeded_fair_shares,
+    exceeded_kai_limits,
     fair_shares,
-    kai_overruns,
     queue_usage,
     reclaimable_victims,
 )
@@ -55,7 +55,7 @@ class KaiQueueCheck(GangQueueCheck):
         if refusal and NO_QUEUE in refusal.words.reason:  # without shards, the label means nothing
             yield from self._node_pool_mismatch_findings(tree, gang)
         yield from self.non_leaf_queue_findings(tree, gang)
-        if overruns := kai_overruns(tree, gang):
+        if overruns := exceeded_kai_limits(tree, gang):
             yield from self.over_limit_findings(case, tree, gang, overruns)
         elif case.unit and case.unit.standing is SchedulingState.REFUSED and not tree.children(gang.queue):
             yield from ReclaimAnalysis(case, tree, gang).findings()
@@ -86,7 +86,7 @@ class KaiQueueCheck(GangQueueCheck):
         self, case: Case, tree: GangQueues, gang: QueuedGang, over: QuotaOverrun
     ) -> Iterator[Remedy]:
         reclaim = ReclaimAnalysis(case, tree, gang)
-        alike = (each for each in kai_overruns(tree, gang) if each.rule == over.rule)
+        alike = (each for each in exceeded_kai_limits(tree, gang) if each.rule == over.rule)
         yield reclaim.raise_bound_remedy(over.rule, [(o.queue, o.resource, o.used + o.asked) for o in alike])
         yield from reclaim.smaller_gang_remedies()
         if over.rule == QUOTA:
@@ -216,7 +216,7 @@ class ReclaimAnalysis:
     def _fair_share_findings(self, others: Sequence[KaiVictim]) -> Iterator[Finding]:
         tree, gang = self.tree, self.gang
         over = min(
-            fair_share_overruns(tree, self.shares, gang),
+            exceeded_fair_shares(tree, self.shares, gang),
             key=lambda o: gpus_first_key(o.resource),
             default=None,
         )
@@ -255,7 +255,7 @@ class ReclaimAnalysis:
         """A quota that covers the gang, in as few queues from its own upwards as let it reclaim."""
         raised: list[tuple[str, str, int]] = []
         for queue in self.tree.path_to_root(self.gang.queue):
-            overruns = self.tree.find_overruns(queue, QUOTA, queue.quota, self.gang.step)
+            overruns = self.tree.find_exceeded_limits(queue, QUOTA, queue.quota, self.gang.step)
             raised += ((queue.name, each.resource, each.used + each.asked) for each in overruns)
             if raised and (remedy := self.raise_bound_remedy(QUOTA, raised)).evicts:
                 yield remedy
@@ -315,7 +315,7 @@ class ReclaimAnalysis:
 
     def _victims_after_change(self, tree: GangQueues, gang: QueuedGang) -> list[KaiVictim] | None:
         tree = dataclasses.replace(tree, gangs={**tree.gangs, gang.uid: gang})
-        if self.case.shared or self.case.original or kai_overruns(tree, gang):
+        if self.case.shared or self.case.original or exceeded_kai_limits(tree, gang):
             return None  # no remedy is tested for all jobs at once, or on a copy
         return ReclaimAnalysis(self.case, tree, gang, is_changed=True).victims_at(self.case.now)
 

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, join_first_few
-from ganger.domain.kube.readable_amounts import gpus_first_key, round_quota
+from ganger.domain.kube.readable_amounts import gpus_first_key, round_up_to_quota_unit
 from ganger.domain.kube.resources import to_quantity
 from ganger.domain.quota.gang_queues import GangQueues, QueuedGang, QuotaOverrun
 from ganger.domain.quota.volcano import (
@@ -20,13 +20,13 @@ from ganger.domain.quota.volcano import (
     PENDING,
     ROOT,
     assume_enqueued,
-    capability_overruns,
-    cluster_overruns,
-    overcommit_overruns,
+    exceeded_capabilities,
+    exceeded_cluster_capacity,
+    exceeded_overcommit_limits,
+    exceeded_volcano_limits,
+    exceeded_weighted_shares,
     queues_over_share,
-    share_overruns,
     uses_capacity_plugin,
-    volcano_overruns,
 )
 from ganger.domain.workloads.queues.volcano import VOLCANO_QUEUES
 from ganger.why.case.case import Case
@@ -56,7 +56,7 @@ class VolcanoQueueCheck(GangQueueCheck):
             yield from self.non_leaf_queue_findings(tree, gang)
         if case.original is not None:  # no Volcano has run on a copy
             gang = _with_reduced_min_resources(case, gang)
-        overruns = volcano_overruns(tree, gang)
+        overruns = exceeded_volcano_limits(tree, gang)
         if not overruns and (over := _cluster_size_overrun(case, tree, gang)) is not None:
             is_small = over.asked > over.limit
             summary = f"Volcano finds the cluster too {'small' if is_small else 'full'} for it"
@@ -64,13 +64,16 @@ class VolcanoQueueCheck(GangQueueCheck):
                 yield replace(found, summary=(summary,), never=is_small)
             return
         if not overruns and case.unit is not None and case.unit.standing is SchedulingState.FITS:
-            overruns = list(share_overruns(tree, gang))  # without room, the share only repeats that
+            overruns = list(exceeded_weighted_shares(tree, gang))  # without room, the share only repeats that
         if not overruns and case.unit is not None and case.unit.reported.waits_for_capacity:
             overruns = sorted(
-                overcommit_overruns(tree, gang), key=lambda each: gpus_first_key(each.resource)
+                exceeded_overcommit_limits(tree, gang), key=lambda each: gpus_first_key(each.resource)
             )[:1]
         if not overruns and case.original is not None and case.unit and case.unit.reported.gating_system:
-            later = [*overcommit_overruns(tree, gang), *share_overruns(*assume_enqueued(tree, gang))]
+            later = [
+                *exceeded_overcommit_limits(tree, gang),
+                *exceeded_weighted_shares(*assume_enqueued(tree, gang)),
+            ]
             overruns = later if later and not _planned_job_lacks_nodes(case) else []
         yield from self.over_limit_findings(case, tree, gang, overruns)
 
@@ -110,7 +113,7 @@ class VolcanoQueueCheck(GangQueueCheck):
         self, case: Case, tree: GangQueues, gang: QueuedGang, over: QuotaOverrun
     ) -> Iterator[Remedy]:
         if over.rule == CAPABILITY:
-            overruns = capability_overruns(tree, gang) if should_examine_other_jobs(case) else [over]
+            overruns = exceeded_capabilities(tree, gang) if should_examine_other_jobs(case) else [over]
             yield merge_raise_remedies(list(map(_raise_capability_remedy, overruns)))
         elif over.rule == GUARANTEES:
             yield Remedy(
@@ -128,7 +131,9 @@ def _cluster_size_overrun(case: Case, tree: GangQueues, gang: QueuedGang) -> Quo
     """
     if case.unit is None or not case.unit.reported.blames_queue_or_cluster:
         return None
-    over = min(cluster_overruns(tree, gang), key=lambda each: gpus_first_key(each.resource), default=None)
+    over = min(
+        exceeded_cluster_capacity(tree, gang), key=lambda each: gpus_first_key(each.resource), default=None
+    )
     return None if over is None or (case.original is not None and _planned_job_lacks_nodes(case)) else over
 
 
@@ -160,7 +165,7 @@ def _with_reduced_min_resources(case: Case, gang: QueuedGang) -> QueuedGang:
 
 
 def _raise_capability_remedy(over: QuotaOverrun) -> Remedy:
-    enough = round_quota(over.resource, over.used + over.asked)
+    enough = round_up_to_quota_unit(over.resource, over.used + over.asked)
     before, after = (to_quantity(over.resource, each) for each in (over.limit, enough))
     return raise_field_remedy(
         VOLCANO_QUEUES.queue_kind, over.queue, ("spec", "capability", over.resource), before, after

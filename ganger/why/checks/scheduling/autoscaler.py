@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy
-from ganger.domain.workloads.jobs.operators import Operator
+from ganger.domain.workloads.jobs.operators import OperatorSignature
 from ganger.domain.workloads.reporters.cluster_autoscaler import ScaleUpAnswer
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
@@ -29,7 +29,7 @@ class Autoscaler(Check):
         if answer.coming:
             late = ("the node is overdue: it has not come within 15 minutes",)
             is_late = case.now - said.last > SCALE_UP_TIMEOUT_US
-            program = Program(who, Operator(who.lower().replace(" ", "-")))
+            program = Program(who, OperatorSignature(who.lower().replace(" ", "-")))
             wait = untested_remedy("wait", "wait until the new node is ready")
             return PodFault(
                 self.codes[0],

@@ -110,7 +110,7 @@ def _is_half_started(job: JobView) -> bool:
 
 @once_per_state
 def _half_started_jobs(state: State, case: Case) -> list[JobView]:
-    first = (next(iter(state.pending_of(entity)), None) for entity in state.queue.entities.values())
+    first = (next(iter(state.pending_pods_of(entity)), None) for entity in state.queue.entities.values())
     real = (pod for pod in first if pod and pod.manifest not in (case.made or ()))
     refs = {job_of(case.cluster, state, pod) for pod in real}
     views = (replace(case, ref=ref).job for ref in sorted(refs) if ref.kind not in ("Pod", *SERVICE_KINDS))

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Final
 
-from ganger.domain.describing.setbacks import parse_binding_refusal, parse_pause_end
+from ganger.domain.describing.setbacks import parse_binding_refusal, parse_preemption_pause_end
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase, Ref
@@ -58,14 +58,18 @@ def _preemption_pause_end(case: Case) -> str | None:
     unit, said = case.unit, case.cached(_preemption_message)
     if unit is None or not said:
         return None
-    return unit.reported.preemption_paused_until if case.state.others_decide else parse_pause_end(said)
+    return (
+        unit.reported.preemption_paused_until
+        if case.state.is_observe_only
+        else parse_preemption_pause_end(said)
+    )
 
 
 def _preemption_message(case: Case) -> str:
     """Return the scheduler's message on the job's preemption: from its store, or else the conditions."""
     if (unit := case.unit) is None or unit.standing not in (SchedulingState.REFUSED, SchedulingState.FITS):
         return ""
-    if case.state.others_decide:
+    if case.state.is_observe_only:
         return "\n".join(unit.reported.messages)
     found = unit.analysis.preemption if unit.standing is SchedulingState.REFUSED else None
     return "" if found is None else found.outcome

@@ -5,7 +5,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.avoided_nodes import describe_avoided_node, describe_refusal
+from ganger.domain.describing.avoided_nodes import describe_avoided_node, describe_node_rejection
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.commands import kubectl, kubectl_on_object
 from ganger.domain.findings.finding import Effect, Finding, Remedy
@@ -17,8 +17,8 @@ from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.state.conditions import was_binding_refused
 from ganger.domain.state.gpu.job_records import job_subject_of
 from ganger.domain.state.gpu.node_closures import DEVICE_ERROR
-from ganger.domain.state.gpu.part import DeviceErrors, NodeRefusal
-from ganger.domain.state.gpu.refusals import may_refuse_any_binding, nodes_with_refused_binding
+from ganger.domain.state.gpu.policy_state import DeviceErrors, NodeRefusal
+from ganger.domain.state.gpu.refusals import is_refused_on_several_nodes, nodes_with_refused_binding
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.why.case.case import Case
@@ -124,7 +124,7 @@ def _node_refusals_of_job(case: Case) -> list[NodeRefusal]:
 
 
 def _refused_binding_clauses(case: Case) -> Iterator[Phrase]:
-    if may_refuse_any_binding(refusals := case.cached(_node_refusals_of_job)):
+    if is_refused_on_several_nodes(refusals := case.cached(_node_refusals_of_job)):
         count = len(nodes_with_refused_binding(refusals))
         yield (f"its bindings to {count} nodes were refused, so the cause may not be a node",)
     answers = [each.message for each in refusals if each.message]
@@ -137,7 +137,7 @@ def _inspect_node_remedies(case: Case, node: str, record: NodeRefusal | DeviceEr
     if reason == BINDING_REFUSED:
         which = (
             "its bindings"
-            if may_refuse_any_binding(case.cached(_node_refusals_of_job))
+            if is_refused_on_several_nodes(case.cached(_node_refusals_of_job))
             else f"bindings to {node}"
         )
         look = f"check which admission policy or webhook refuses {which}"
@@ -175,8 +175,8 @@ def _node_tried_last_findings(case: Case) -> Iterator[Finding]:
     if not refusals or not (refused_entity(case) or any(map(was_binding_refused, case.job.pending))):
         return
     last = refusals[-1]
-    clauses: list[Phrase] = [(describe_refusal(last),), *_refused_binding_clauses(case)]
-    if not may_refuse_any_binding(refusals):
+    clauses: list[Phrase] = [(describe_node_rejection(last),), *_refused_binding_clauses(case)]
+    if not is_refused_on_several_nodes(refusals):
         clauses.append(("ganger tries that node only if no other node has room",))
     yield Finding(
         code=_REFUSES,

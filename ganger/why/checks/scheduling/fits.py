@@ -132,7 +132,7 @@ def _scheduler_error_finding(case: Case, said: Quoted, room: str) -> Finding:
 
 def _doubt_about_fit(unit: SchedulingUnit, room: str) -> UnknownReason | None:
     state, pods, reasons = unit.state, unit.pods, unit.reported.unjudged_reasons
-    if not state.others_decide:
+    if not state.is_observe_only:
         return None
     names = tuple(
         unjudged_factors(
@@ -159,7 +159,7 @@ def _doubt_about_fit(unit: SchedulingUnit, room: str) -> UnknownReason | None:
 
 
 def _doubt_about_refusal(unit: SchedulingUnit) -> UnknownReason | None:
-    if not unit.state.others_decide:
+    if not unit.state.is_observe_only:
         return None
     if (nodes := unread_nodes(unit.cluster, unit.state)) is not None:
         return UnknownReason(nodes.text, (UNREAD_NODES,))

@@ -72,7 +72,10 @@ class MissingResource(Check):
         for unplaced in unplaced_pods(case):
             asked = {name for spec in {pod.spec for pod in unplaced.pods} for name, _ in spec.shape.requests}
             for resource in sorted(asked - reported, key=gpus_first_key):
-                if "/" not in resource or case.state.devices.class_for_resource(resource) is not None:
+                if (
+                    "/" not in resource
+                    or case.state.devices.class_for_extended_resource(resource) is not None
+                ):
                     continue
                 pods = [pod for pod in unplaced.pods if pod.spec.shape.requested(resource)]
                 lack = self._diagnose_resource(case, resource, pods)
@@ -89,7 +92,7 @@ class MissingResource(Check):
                 )
 
     def _diagnose_resource(self, case: Case, resource: str, pods: Sequence[Pod]) -> _ResourceFault | None:
-        totals = case.state.nodes.totals()
+        totals = case.state.nodes.allocatable_and_used_totals()
         is_offered = totals.get(resource, (0, 0))[0] > 0
         if is_offered and case.state.observed is None:
             return None  # a simulated device does not fail
@@ -224,7 +227,8 @@ class MissingResource(Check):
             case, "dropRequest", f"without {resource}", pods, rename_or_drop_resource
         )
         if others := _same_vendor_resources(
-            resource, (name for name, (has, _) in case.state.nodes.totals().items() if has)
+            resource,
+            (name for name, (has, _) in case.state.nodes.allocatable_and_used_totals().items() if has),
         ):
             offer = untested_remedy(
                 "addNodes", f"add nodes with {resource}, or configure the device plugin to offer it"
@@ -320,7 +324,7 @@ class DeviceClassResources(Check):
                     if each.amount:
                         asking.setdefault(each.resource, set()).add(pod.key)
         for resource, pods in sorted(asking.items()):
-            served = state.devices.class_for_resource(resource)
+            served = state.devices.class_for_extended_resource(resource)
             if served is None or _has_device_plugin(state, resource) or is_preemption_withheld(case):
                 continue
             instead = f"request the devices with a ResourceClaimTemplate instead of {resource}"

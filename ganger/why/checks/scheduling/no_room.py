@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.contention import Contention, contention_of, pod_start_time
+from ganger.domain.describing.contention import Contention, find_contested_resource, pod_start_time
 from ganger.domain.describing.figures import CauseKind, VerdictKind
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy
@@ -13,12 +13,12 @@ from ganger.domain.findings.harm import USE_GPU_POLICY
 from ganger.domain.findings.phrase import Ref, join_first_few
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.wording import count_noun
-from ganger.domain.scheduling.gpu.followers import with_stand_ins
+from ganger.domain.scheduling.gpu.followers import with_follower_placeholders
 from ganger.domain.scheduling.gpu.holds import fits_when_others_end
 from ganger.domain.state.conditions import was_binding_refused
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.queue import LastOutcome
-from ganger.domain.workloads.jobs.reader import ExclusiveDomains
+from ganger.domain.workloads.jobs.reader import ExclusivePlacement
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
@@ -169,7 +169,7 @@ def _with_follower_clause(unit: SchedulingUnit, finding: Finding) -> Finding:
 
     Under the policy `gpu`, a leader is tried with the Pods that its operator makes once it has a node.
     """
-    every = with_stand_ins(unit.state, unit.group, unit.pods)
+    every = with_follower_placeholders(unit.state, unit.group, unit.pods)
     if len(every) == len(unit.pods):
         return finding
     followers = count_noun(len(every) - len(unit.pods), "Pod")
@@ -229,7 +229,7 @@ def _with_exclusive_topology(case: Case, pod: Pod, finding: Finding) -> Finding:
     )
 
 
-def _exclusive_topology_rule(case: Case, pod: Pod) -> tuple[ExclusiveDomains, dict[str, str]] | None:
+def _exclusive_topology_rule(case: Case, pod: Pod) -> tuple[ExclusivePlacement, dict[str, str]] | None:
     """Return the operator's rule for exclusive topology that applies to `pod`, and the Pod's labels."""
     labels = dict(pod.labels)
     for role in (role for part in case.job.parts if part.facts for role in part.facts.roles):
@@ -250,7 +250,7 @@ def _use_gpu_policy_remedies(unit: SchedulingUnit) -> Iterator[Remedy]:
         return
     if cause is None or cause.kind is not CauseKind.RESOURCES or cause.topology_key is not None:
         return
-    if state.has_claims(unit.pods) or (contention := contention_of(state, entity)) is None:
+    if state.has_claims(unit.pods) or (contention := find_contested_resource(state, entity)) is None:
         return
     if is_gpu(contention.resource) and _fits_if_packed(unit, contention):
         why = "with small Pods packed, the free GPUs would be enough"

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from ganger.domain.describing.figures import CauseKind
-from ganger.domain.describing.next_try import describe_next_attempt, describe_shortfall
+from ganger.domain.describing.next_try import describe_min_count_shortfall, describe_next_attempt
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase
@@ -55,7 +55,7 @@ class NotTried(Check):
                 unit.group.kind == POD_GROUP and not case.state.members_of(unit.group.key).created_count
             )
             quorum = None if is_empty else unit.logged_analysis.quorum
-            if quorum is not None and quorum.created and describe_shortfall(case.state, unit.group):
+            if quorum is not None and quorum.created and describe_min_count_shortfall(case.state, unit.group):
                 exist = f"{quorum.created} of {quorum.min_count} Pods exist"
                 found = _not_tried_finding(unit, Code.SCHEDULING_MINIMUM, ("it has too few Pods",), (exist,))
                 yield replace(found, status=Effect.WOULD_BLOCK, repeats=("queue.notAdmitted",))
@@ -100,7 +100,7 @@ def _gated_finding(case: Case, unit: SchedulingUnit) -> Finding:
                 finding,
                 remedies=untested_remedy("fixMinimum", "correct it in the Pods and in their template"),
             )
-        unread = ", or it is not among the objects that were read" if case.state.others_decide else ""
+        unread = ", or it is not among the objects that were read" if case.state.is_observe_only else ""
         return _not_tried_finding(
             unit, Code.SCHEDULING_MISSING_GROUP, ("a group of it is missing",), (f"{stands}{unread}",)
         )
@@ -158,5 +158,5 @@ def _not_tried_finding(unit: SchedulingUnit, code: str, summary: Phrase, *clause
         summary=summary,
         clauses=clauses,
         said=unit.reported.refusal_quote,
-        agrees=True if unit.reported.has_only_scheduling_gates and unit.state.others_decide else agrees,
+        agrees=True if unit.reported.has_only_scheduling_gates and unit.state.is_observe_only else agrees,
     )

@@ -13,11 +13,11 @@ from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import by_count, compress_names, count_noun, first_few
 from ganger.domain.scheduling.gpu.draining import blocking_pods_by_node
 from ganger.domain.scheduling.gpu.expected_ends import Forecast
-from ganger.domain.scheduling.gpu.followers import with_stand_ins
+from ganger.domain.scheduling.gpu.followers import with_follower_placeholders
 from ganger.domain.scheduling.gpu.holds import NoHold, NoHoldReason, explain_no_hold
 from ganger.domain.scheduling.gpu.reservation import Reservation, ReservationPurpose
 from ganger.domain.scheduling.gpu.reservations import active_reservations
-from ganger.domain.state.deadlines import latest_end
+from ganger.domain.state.deadlines import latest_deadline
 from ganger.domain.state.gpu.job_records import PROPER_RUN_US, RETURN_US, return_window_end
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
@@ -106,7 +106,7 @@ def _policy_job_name(case: Case) -> str | None:
     """Return what the policy calls the job. A gang that has lost all its Pods may have only a record."""
     state, record = case.state, case.record
     if isinstance(record, Group):
-        return state.forest.entity_name(record.key, record.kind)
+        return state.forest.root_entity_name(record.key, record.kind)
     if record is not None and not record.terminal:
         return None if record.node is not None and case.ref.kind == "Pod" else state.entity_name(record)
     from ganger.why.case.planned_pods import gpu_policy_job_subject
@@ -144,7 +144,7 @@ def _blocking_job_clauses(case: Case, left: Mapping[str, list[Pod]]) -> Iterator
             RefList(tuple(jobs)),
             f" still {by_count(len(jobs), 'runs', 'run')} on {first_few(compress_names(sorted(left)))}",
         )
-    if (end := latest_end(case.state, pods, case.now)) is not None:
+    if (end := latest_deadline(case.state, pods, case.now)) is not None:
         whose = by_count(len(jobs), "the deadline of that job is", "the last deadline of these jobs is")
         yield (f"{whose} {rfc3339(end)}",)
 
@@ -199,14 +199,14 @@ def _demand_for_hold(case: Case) -> _HoldDemand | None:
     state, entity = case.state, refused_entity(case)
     if state.policy is None or state.policy.hold_after_us is None or entity is None:
         return None
-    root, pods = state.group_of(entity.name), list(state.pending_of(entity))
+    root, pods = state.group_of(entity.name), list(state.pending_pods_of(entity))
     if root is not None and state.has_minimum(root):
         return None
-    pods = with_stand_ins(state, root, pods)
+    pods = with_follower_placeholders(state, root, pods)
     needed = min(1 if root is None or root.kind != "PodGroup" else root.min_count, len(pods))
     if FreeRoom(state, is_empty=True).count_fitting_pods(pods) < needed:
         return None
-    if root is not None and never_fits(state, list(state.pending_of(entity)), root):
+    if root is not None and never_fits(state, list(state.pending_pods_of(entity)), root):
         return None
     return _HoldDemand(entity, pods, needed)
 
@@ -241,7 +241,7 @@ def _no_hold_clauses(case: Case, entity: Entity, no_hold: NoHold) -> Iterator[Ph
         holder = "it" if entity.name in case.state.gpu.setbacks.holds else "an equal gang"
         yield (f"jobs of a higher priority kept taking the nodes that {holder} had reserved",)
     elif no_hold.reason is NoHoldReason.NEVER_FITS:
-        if len(set(map(case.state.shape_of, case.state.pending_of(entity)))) == 1:
+        if len(set(map(case.state.shape_of, case.state.pending_pods_of(entity)))) == 1:
             yield ("it would not fit if the other jobs ended",)
         else:  # Pods are placed one by one and never moved, which can miss a placement
             yield ("ganger would find no placement for it even if the other jobs ended",)

@@ -13,7 +13,7 @@ from ganger.domain.log.scheduler_version import has_earlier_rules
 from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place_pods
-from ganger.domain.scheduling.gpu.followers import with_stand_ins
+from ganger.domain.scheduling.gpu.followers import with_follower_placeholders
 from ganger.domain.scheduling.gpu.reservation import Reservation, ReservationPurpose
 from ganger.domain.scheduling.gpu.reservations import reservations_for_others
 from ganger.domain.scheduling.group_to_try import pods_to_try
@@ -21,7 +21,7 @@ from ganger.domain.scheduling.group_tree import schedule_tree
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.scheduling.policies import group_to_try_for, policy_of
-from ganger.domain.state.gpu.part import DeviceErrors, NodeRefusal
+from ganger.domain.state.gpu.policy_state import DeviceErrors, NodeRefusal
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -148,7 +148,9 @@ def nodes_avoided_by_job(case: Case) -> dict[str, NodeRefusal | DeviceErrors]:
     """The nodes that count as full for the refused job, because they have refused Pods."""
     entity = refused_entity(case)
     return (
-        {} if entity is None else avoided_nodes(case.state, entity, case.state.pending_of(entity), case.now)
+        {}
+        if entity is None
+        else avoided_nodes(case.state, entity, case.state.pending_pods_of(entity), case.now)
     )
 
 
@@ -179,7 +181,9 @@ def _blocking_reservations(case: Case) -> list[tuple[Reservation, list[str]]]:
         policy_of(state).node_usage_for(entity, pods, case.now),
     )
     fewer: set[str] = set()
-    for shape in {pod.spec.shape for pod in with_stand_ins(state, state.group_of(entity.name), pods)}:
+    for shape in {
+        pod.spec.shape for pod in with_follower_placeholders(state, state.group_of(entity.name), pods)
+    }:
         before, after = (
             each.count_fitting_pods(shape, slice(None), limit=_NO_LIMIT) for each in (without, beside)
         )
@@ -202,7 +206,7 @@ def _describe_reservation(case: Case, reservation: Reservation, nodes: list[str]
             f", {describe_reservation_end(reservation)}",
         )
     job = next(
-        iter(jobs_owning_pods(case, state.bound_below(*reservation.entity.split("/", 1))[:1])),
+        iter(jobs_owning_pods(case, state.bound_pods_below(*reservation.entity.split("/", 1))[:1])),
         Ref.parse(reservation.entity),
     )
     return (
@@ -228,7 +232,7 @@ def describe_reservation_end(reservation: Reservation) -> str:
 
 
 def job_of_waiting_entity(case: Case, entity: str) -> Ref:
-    pods = case.state.pending_of(case.state.queue.entities[entity])
+    pods = case.state.pending_pods_of(case.state.queue.entities[entity])
     return case.cached_for_all_jobs(
         lambda _: jobs_owning_pods(case, [next(pods)])[0], (job_of_waiting_entity, entity)
     )

@@ -9,7 +9,7 @@ from ganger.advising.not_judged import UNREAD_NODES, UNREAD_PODS, may_decide_cla
 from ganger.advising.unread_kinds import describe_unread_kinds, unread_kinds
 from ganger.advising.unread_objects import unread_nodes
 from ganger.domain.describing.figures import FITS_NOW
-from ganger.domain.describing.next_try import describe_shortfall
+from ganger.domain.describing.next_try import describe_min_count_shortfall
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase
@@ -29,7 +29,7 @@ from ganger.why.trial.dry_run_scheduler import Opinion
 from ganger.why.trial.unknown_room import describe_total_shortage, unknown_room_reason
 
 if TYPE_CHECKING:
-    from ganger.domain.workloads.gang_systems.adapter import Adapter
+    from ganger.domain.workloads.gang_systems.adapter import GangSystemAdapter
 
 _WHY_NO_PODS: Final = (Code.CREATION_INVALID_TEMPLATE, Code.CREATION_LIMIT_RANGE)
 _LEADER_AND_FOLLOWERS: Final = "its leader and the Pods that follow it"
@@ -145,11 +145,11 @@ def _flavor_restriction_clauses(case: Case) -> Iterator[Phrase]:
             yield (f"only the nodes of its flavor count: {', '.join(names)}",)
 
 
-def _room_if_admitted_findings(unit: SchedulingUnit, system: "Adapter") -> Iterator[Finding]:
+def _room_if_admitted_findings(unit: SchedulingUnit, system: "GangSystemAdapter") -> Iterator[Finding]:
     """Yield whether a gang that `system` gates would fit. If not, that is the cause if `system` agrees."""
     cluster, state, group, quorum = unit.cluster, unit.state, unit.group, unit.logged_analysis.quorum
     assert group is not None
-    if quorum is None or (quorum.created and describe_shortfall(state, group)):
+    if quorum is None or (quorum.created and describe_min_count_shortfall(state, group)):
         return
     opinion = unit.dry_run.opinion
     status = Effect.BLOCKS if unit.reported.waits_for_capacity else Effect.WOULD_BLOCK
@@ -179,7 +179,7 @@ def _room_if_admitted_findings(unit: SchedulingUnit, system: "Adapter") -> Itera
         )
 
 
-def _gated_gang_fits_finding(unit: SchedulingUnit, system: "Adapter", opinion: Opinion) -> Finding:
+def _gated_gang_fits_finding(unit: SchedulingUnit, system: "GangSystemAdapter", opinion: Opinion) -> Finding:
     if fields := unit.dry_run.unread_fields:
         return _cannot_tell_finding(
             f"{opinion.room_text} by the rules that ganger models, but {fields.text}", fields.names

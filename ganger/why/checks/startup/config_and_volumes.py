@@ -66,7 +66,7 @@ class VolumeNotMounted(StartupCheck):
             remedy = f"correct hostPath.path or hostPath.type of {volume}, or create the path on the node"
         elif said.reason != kubelet.ATTACH_FAILED:
             code, verb, why = self.codes[0], "mount", f"the kubelet fails to mount {volume}"
-        elif kubelet.is_attached_elsewhere(said.message):
+        elif kubelet.is_multi_attach_error(said.message):
             code, verb, why = (
                 self.codes[1],
                 "attach",

@@ -39,7 +39,7 @@ class CrashAtStart(StartupCheck):
         elif hook := kubelet.failed_post_start_event(case.kube_events_about(stuck.pod.uid)):
             why, said = "was ended, since a postStart hook failed", hook
             remedy = untested_remedy("fixTemplate", "correct the postStart hook")
-        elif probe := kubelet.killing_probe(case.kube_events_about(stuck.pod.uid), ended):
+        elif probe := kubelet.find_fatal_probe_event(case.kube_events_about(stuck.pod.uid), ended):
             which = f"{probe.message.partition(' ')[0].lower()} probe"
             why, said = f"was stopped by the kubelet, since its {which} failed", probe
             remedy = untested_remedy("fixProbe", f"correct the {which} of {name}, or give it more time", logs)

@@ -44,7 +44,7 @@ class RuntimeFails(StartupCheck):
     codes = ("startup.sandboxFailed", "startup.runtimeFailed")
 
     def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
-        if container := next((each for each in stuck.containers if each.cannot_be_started), None):
+        if container := next((each for each in stuck.containers if each.has_start_error), None):
             ended = container.failure
             reason = ended.reason if ended else container.waits
             message = (ended.message if ended else "") or container.message

@@ -38,7 +38,7 @@ class RejectedByKubelet(StartupCheck):
             return self._eviction_fault(stuck) if stuck.status.get("reason") == "Evicted" else None
         reason = stuck.status.get("reason") or "no reason"
         meaning, remedy = _REJECTIONS.get(reason, ("", "check the kubelet of the node"))
-        if resource := kubelet.lacking_resource(reason):
+        if resource := kubelet.resource_in_out_of_reason(reason):
             meaning = f"the node had too little {resource} left"
             remedy = "look for Pods that bypass the scheduler, or for a second scheduler"
         message, node = stuck.status.get("message") or "", str(stuck.pod.node)

@@ -4,7 +4,7 @@ from typing import Final
 
 from ganger.domain.findings.commands import kubectl, kubectl_on_object
 from ganger.domain.findings.finding import Effect, Quoted
-from ganger.domain.workloads.read_scope import is_single_moment
+from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
 from ganger.why.checks.common.pod_faults import PodFault, untested_remedy
@@ -98,7 +98,9 @@ class StartupInProgress(StartupCheck):
                 "startup.noStatus", "may not run", ((why,),), status=Effect.UNKNOWN, names_nodes=True
             )
         bound = (
-            pod.created_us if pod.condition is None or is_single_moment(case.state) else pod.condition.since
+            pod.created_us
+            if pod.condition is None or is_snapshot_without_history(case.state)
+            else pod.condition.since
         )
         return _waiting_fault("startup.noWord", stuck, "the kubelet has reported nothing yet", bound, None)
 

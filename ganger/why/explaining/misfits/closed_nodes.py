@@ -8,7 +8,7 @@ from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.taints import Toleration
 from ganger.domain.nodes.plugins.plugin import NodeTrait
-from ganger.domain.nodes.plugins.taint_toleration import untolerated_taints_trait
+from ganger.domain.nodes.plugins.taint_toleration import describe_untolerated_taints
 from ganger.domain.nodes.pods_that_fit import NodeRoom
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
@@ -41,7 +41,7 @@ def closed_domains_of(state: State, group: Group, pod: Pod, now: int) -> list[Cl
     """`closed_domains` for the topology constraint of `group`. It counts the waiting Pods like `pod`."""
     if group.topology_key is None or (nodes := suitability_for_pod(state, pod, now)) is None:
         return []
-    leaves = [state.members_of(leaf) for leaf in state.leaves_of(group.kind, group.key)]
+    leaves = [state.members_of(leaf) for leaf in state.leaf_group_keys(group.kind, group.key)]
     needed = sum(state.pods[key].spec.shape == pod.spec.shape for each in leaves for key in each.pending)
     if group.kind == POD_GROUP:
         needed = min(needed, group.min_count - len(state.members_of(group.key).bound))
@@ -81,7 +81,7 @@ def closed_node_clauses(
 
 def _closed_node_obstacle(node: NodeFacts, tolerations: Sequence[Toleration]) -> NearNode:
     """Return why `node` is closed; a taint before a cordon. Kueue skips unready nodes despite tolerations."""
-    if trait := untolerated_taints_trait(node, tolerations):
+    if trait := describe_untolerated_taints(node, tolerations):
         return NearNode(node.name, CauseKind.TAINTS, trait)
     if node.unschedulable:
         return NearNode(node.name, CauseKind.CORDONS, NodeTrait("is", "cordoned"))

@@ -15,7 +15,7 @@ from ganger.domain.devices.allocator import Unallocatable, UnservedRequest
 from ganger.domain.devices.cel.errors import SelectorCompileError
 from ganger.domain.devices.cel.selector import compile_selector
 from ganger.domain.devices.obstacles import CapacityShort, DeviceInUse, NotSelected
-from ganger.domain.devices.picks import selector_view
+from ganger.domain.devices.picks import device_view_for_selectors
 from ganger.domain.devices.resource_claims import ResourceClaimFacts
 from ganger.domain.devices.resource_slices import PublishedDevice
 from ganger.domain.findings.phrase import RefList, phrase
@@ -24,13 +24,17 @@ from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.wording import by_count, compress_names, count_noun, first_few
 from ganger.domain.log.events import ShapeFinding
 from ganger.domain.nodes.filter import run_filters
-from ganger.domain.nodes.plugins.claims.dynamic_resources import DeviceCycle, DynamicResources, used_claims
+from ganger.domain.nodes.plugins.claims.dynamic_resources import (
+    DeviceCycle,
+    DynamicResources,
+    resource_claims_of_pod,
+)
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.registry import filter_named
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.domain.state.unread_claims import evaluable_claimant
+from ganger.domain.state.unread_claims import claims_that_can_be_evaluated
 from ganger.why.explaining.analysis import ClaimObstacle, RootCause
 
 _MAX_COMPARED_NODES = 128
@@ -46,7 +50,7 @@ def device_obstacles(state: State, shape: ShapeFinding, now: int) -> list[ClaimO
     pod = next((pod for pod in pods if state.entity_of(pod) is not None), None)
     if pod is None or (entity := state.entity_of(pod)) is None:
         return []
-    claimant = evaluable_claimant(state, pod)
+    claimant = claims_that_can_be_evaluated(state, pod)
     if not (claimant.entries or claimant.extended):
         return []
     if unusable := list(_unusable_device_claims(state, pod)):
@@ -54,7 +58,7 @@ def device_obstacles(state: State, shape: ShapeFinding, now: int) -> list[ClaimO
     turn = first_unfit_pod(state, entity, now, shape.pods)
     if turn is None or turn.usage.claims is None:
         return []
-    cycle = turn.usage.claims.cycle_of(DynamicResources.name)
+    cycle = turn.usage.claims.plugin_cycle_state(DynamicResources.name)
     if not isinstance(cycle, DeviceCycle):
         return []
     return list(dict.fromkeys(_DeviceRefusal(state, turn, cycle).obstacles()))
@@ -65,7 +69,7 @@ class _DeviceRefusal:
 
     def __init__(self, state: State, turn: TriedPod, cycle: DeviceCycle) -> None:
         self._state, self._turn, self._cycle = state, turn, cycle
-        self._pod = evaluable_claimant(state, turn.pod)
+        self._pod = claims_that_can_be_evaluated(state, turn.pod)
         self._nodes = turn.usage.columns.facts
         self._evaluation = run_filters(turn.usage, turn.shape)
 
@@ -117,7 +121,7 @@ class _DeviceRefusal:
         )
 
     def _explain_allocated_claims(self, refused: list[NodeFacts]) -> Iterator[ClaimObstacle]:
-        for claim, _, _ in used_claims(self._pod, self._cycle.claims):
+        for claim, _, _ in resource_claims_of_pod(self._pod, self._cycle.claims):
             if all(map(claim.is_available_on, refused)):
                 continue
             every = self._state.nodes
@@ -178,7 +182,9 @@ class _DeviceRefusal:
                 for node in compress(self._nodes, nodes):
                     answer = self._cycle.filter(demand, node)
                     if not (answer.reasons or answer.error):
-                        own = isinstance(plugin, NodeFilter) and plugin.blocking_trait(node, self._turn.shape)
+                        own = isinstance(plugin, NodeFilter) and plugin.describe_blocking_trait(
+                            node, self._turn.shape
+                        )
                         alike.setdefault(str(own or f"is ruled out: {reason}"), []).append(node.name)
         for text, names in alike.items():
             has = by_count(len(names), "has the devices, but", "have the devices, but each")
@@ -300,7 +306,7 @@ def _describe_selector_result(device: PublishedDevice, why: kinds.NotSelected) -
     """The part of the selector which decides, and the values of `device` that it reads."""
     owner = f" of DeviceClass {why.device_class}" if why.device_class else ""
     try:
-        mismatch = compile_selector(why.expression).explain_mismatch(selector_view(device))
+        mismatch = compile_selector(why.expression).explain_mismatch(device_view_for_selectors(device))
     except SelectorCompileError:  # only in an observed cluster, whose objects skip admission
         return f"selector #{why.index}{owner} does not compile"
     assert mismatch is not None, "the selector has not accepted the device"
@@ -316,7 +322,7 @@ def cause_of_claim_gate(state: State, entity: Entity) -> RootCause | None:
     """Explain which Pod's missing ResourceClaim gates `entity`; None if no claim gates it."""
     if entity.gate is None or entity.gate.plugin != DynamicResources.name:
         return None
-    for pod in state.pending_of(entity):
+    for pod in state.pending_pods_of(entity):
         for found in _missing_claims(state, pod):
             groups = (
                 () if pod.group is None else state.forest.ancestor_chain(POD_GROUP.name, pod.group).groups
@@ -333,8 +339,8 @@ def cause_of_claim_gate(state: State, entity: Entity) -> RootCause | None:
 
 
 def _missing_claims(state: State, pod: Pod) -> Iterator[ClaimObstacle]:
-    claimant = evaluable_claimant(state, pod)
-    names = claimant.claim_names()
+    claimant = claims_that_can_be_evaluated(state, pod)
+    names = claimant.claim_names_by_entry()
     for entry in claimant.entries:
         if name := names.get(entry.name):
             if (claim := state.devices.claims.get(f"{pod.namespace}/{name}")) is None:
@@ -351,7 +357,7 @@ def _missing_object_obstacle(name: str, pod: Pod) -> ClaimObstacle:
 
 def _unusable_device_claims(state: State, pod: Pod) -> Iterator[ClaimObstacle]:
     yield from _missing_claims(state, pod)
-    for name in filter(None, evaluable_claimant(state, pod).claim_names().values()):
+    for name in filter(None, claims_that_can_be_evaluated(state, pod).claim_names_by_entry().values()):
         claim = state.devices.claims.get(f"{pod.namespace}/{name}")
         if claim is None or claim.allocation is not None:
             continue

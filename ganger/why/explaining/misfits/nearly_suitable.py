@@ -21,7 +21,7 @@ from ganger.domain.kube.resources import PODS
 from ganger.domain.kube.wording import by_count, compress_names, first_few
 from ganger.domain.log.events import NodeReason, ResourceFinding, ShapeFinding
 from ganger.domain.nodes.eligibility import node_eligibility
-from ganger.domain.nodes.filter import all_verdicts
+from ganger.domain.nodes.filter import all_filter_verdicts
 from ganger.domain.nodes.node_columns import NO_DOMAIN, AmountArray, Mask
 from ganger.domain.nodes.plugins.inter_pod_affinity import InterPodAffinity
 from ganger.domain.nodes.plugins.node_affinity import NodeAffinityPlugin
@@ -30,7 +30,7 @@ from ganger.domain.nodes.plugins.node_unschedulable import NodeUnschedulable
 from ganger.domain.nodes.plugins.plugin import NodeTrait
 from ganger.domain.nodes.plugins.registry import NODE_FILTERS
 from ganger.domain.nodes.plugins.taint_toleration import TaintToleration
-from ganger.domain.nodes.pods_that_fit import NodeRoom, pods_that_fit_each
+from ganger.domain.nodes.pods_that_fit import NodeRoom, count_pods_that_fit_per_node
 from ganger.domain.nodes.topology_counts import relevant_topology_counts
 from ganger.domain.scheduling.gpu.reservation import apply_reservations
 from ganger.domain.scheduling.gpu.reservations import reservations_for_others
@@ -106,11 +106,11 @@ class NodeSuitability:
     def refused_by(self) -> defaultdict[str, Mask]:
         """The nodes that each filter rules out, regardless of the others. A cordon is not a taint as well."""
         usage, shape, found = self._usage, self._shape, defaultdict[str, Mask](lambda: self.allowed & False)
-        for verdict in all_verdicts(usage, shape):
+        for verdict in all_filter_verdicts(usage, shape):
             found[verdict.filter] |= verdict.refused_nodes
         taints, tainted = TaintToleration(), found[TaintToleration.name]
         for row in np.flatnonzero(tainted & found[NodeUnschedulable.name]).tolist():
-            tainted[row] = taints.blocking_trait(usage.columns.facts[row], shape) is not None
+            tainted[row] = taints.describe_blocking_trait(usage.columns.facts[row], shape) is not None
         return found
 
     def gain_without_filter(self, reason: NodeReason) -> int:
@@ -137,7 +137,7 @@ class NodeSuitability:
             for name, asked in {**self._asked, PODS: 1}.items()
             if asked and name not in self._shape.from_devices
         )
-        return pods_that_fit_each(resources, limits)
+        return count_pods_that_fit_per_node(resources, limits)
 
     @cached_property
     def _unusable_nodes(self) -> Mask:
@@ -227,7 +227,7 @@ class NodeSuitability:
         state, entity = self._state, self._state.entity_of(self._pod)
         if entity is None or not state.nominated:
             return []
-        own = list(state.pending_of(entity))
+        own = list(state.pending_pods_of(entity))
         without, beside = (
             usage.count_fitting_pods(self._shape, slice(None), limit=len(own))
             for usage in (self._usage, usage_with_nominated(state, entity.priority, own))
@@ -245,7 +245,9 @@ class NodeSuitability:
         for row in np.flatnonzero(~self.allowed & (self.pods_per_node > 0))[:_MAX_NODES].tolist():
             node = self._usage.columns.facts[row]
             said = [
-                (each.cause, found) for each in filters if (found := each.blocking_trait(node, self._shape))
+                (each.cause, found)
+                for each in filters
+                if (found := each.describe_blocking_trait(node, self._shape))
             ]
             if len(said) == 1:
                 ((cause, trait),) = said

@@ -19,33 +19,33 @@ from ganger.domain.nodes.plugins.claims.node_volume_limits import (
     NodeVolumeLimits,
     attached_volumes,
     first_driver_over_limit,
-    lacks_driver,
-    leftover_attachments,
+    node_lacks_required_driver,
+    unused_attached_volumes,
 )
 from ganger.domain.nodes.plugins.claims.volume_binding import (
     NO_STORAGE,
     NO_VOLUME,
     OUT_OF_REACH,
-    nodes_reaching_all,
-    nodes_reaching_any,
+    nodes_reaching_all_volumes,
+    nodes_reaching_any_volume,
 )
 from ganger.domain.nodes.plugins.claims.volume_restrictions import CLAIM_IN_USE, DISK_IN_USE, disk_conflicts
 from ganger.domain.nodes.plugins.claims.volume_zone import OTHER_ZONE
 from ganger.domain.nodes.plugins.registry import NODE_FILTERS
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.state.unread_claims import evaluable_claimant, never_read_kinds
+from ganger.domain.state.unread_claims import claims_that_can_be_evaluated, never_read_kinds
 from ganger.domain.volumes.facts import SELECTED_NODE, VolumeClaimFacts, VolumeFacts, VolumeNeeds
 from ganger.domain.volumes.objects import VolumeObjects
 from ganger.domain.volumes.supply import (
+    NoVolumeReason,
     UnservedClaim,
-    VolumeLack,
     available_volumes,
-    capacities_on,
     claim_sort_key,
-    delayed_claim,
+    find_volume_mismatch,
     find_volumes_on_node,
-    volume_mismatch,
+    storage_capacities_on,
+    to_delayed_claim,
 )
 from ganger.domain.volumes.topology import is_node_in_zones, node_matches_terms, zone_requirements
 from ganger.why.explaining.analysis import ClaimObstacle
@@ -72,7 +72,9 @@ class PodWithVolumes(NamedTuple):
         """The Pods that are tried together with it."""
         entity = self.state.entity_of(self.pod)
         return (
-            [] if entity is None else [each for each in self.state.pending_of(entity) if each is not self.pod]
+            []
+            if entity is None
+            else [each for each in self.state.pending_pods_of(entity) if each is not self.pod]
         )
 
     def members_using(self, claim: VolumeClaimFacts) -> list[Pod]:
@@ -100,7 +102,7 @@ def volume_obstacles(state: State, shape: ShapeFinding, now: int) -> list[ClaimO
     """
     pods = (state.pods[key] for key in shape.pods if key in state.pods)
     pod = next((pod for pod in pods if pod.node is None and not pod.terminal), None)
-    if pod is None or (needs := evaluable_claimant(state, pod).volumes) is None:
+    if pod is None or (needs := claims_that_can_be_evaluated(state, pod).volumes) is None:
         return []
     waiting = PodWithVolumes(state, pod, needs, now)
     if not shape.nodes:
@@ -158,7 +160,7 @@ def _explain_attach_limits(waiting: PodWithVolumes, node: str) -> Iterator[Claim
     objects, subjects = waiting.state.volumes, (f"CSINode/{node}",)
     own = attached_volumes(objects, {waiting.pod.key: waiting.needs})
     for volume, claim in own.items():
-        if lacks_driver(objects, node, volume.driver):
+        if node_lacks_required_driver(objects, node, volume.driver):
             yield claim_obstacle(
                 objects.claims[claim], f"needs the CSI driver {volume.driver}, which {node} lacks", *subjects
             )
@@ -168,7 +170,7 @@ def _explain_attach_limits(waiting: PodWithVolumes, node: str) -> Iterator[Claim
         objects.attach_limits_on(node),
     )
     new = [each.driver for each in own if each not in there and limits.get(each.driver) is not None]
-    left = leftover_attachments(objects, node, there)
+    left = unused_attached_volumes(objects, node, there)
     there |= left
     full = first_driver_over_limit(limits, there, new)
     if full or (new and waiting.other_members()):
@@ -226,7 +228,7 @@ def _volume_places(
         )
         if volume.affinity is not None:
             yield _VolumePlace(
-                nodes_reaching_all([volume.affinity], columns),
+                nodes_reaching_all_volumes([volume.affinity], columns),
                 f"{text} {_describe_location(volume.affinity)}",
                 subjects,
             )
@@ -237,7 +239,7 @@ def _volume_places(
             yield _VolumePlace(nodes, f"{text} {_describe_location([SelectorTerm((zone,), ())])}", subjects)
     elif (node := claim.selected_node) is not None:
         text = f"the annotation {SELECTED_NODE} of {own} allows only node {node}"
-        yield _VolumePlace(columns.mask([node]), text, (_subject_of(claim),))
+        yield _VolumePlace(columns.mask_of_names([node]), text, (_subject_of(claim),))
     elif storage_class is not None:
         affinities = [each.affinity for each in available_volumes(objects, claim.request)]
         affinities += [storage_class.allowed_topologies] if storage_class.has_provisioner else []
@@ -247,7 +249,7 @@ def _volume_places(
                 f"{storage_class.name} only {_describe_location(terms)}"
             )
             yield _VolumePlace(
-                nodes_reaching_any(affinities, columns),
+                nodes_reaching_any_volume(affinities, columns),
                 text,
                 (_subject_of(claim), f"StorageClass/{storage_class.name}"),
             )
@@ -279,7 +281,7 @@ def _obstacle_at_volume(waiting: PodWithVolumes, columns: NodeColumns, nodes: Ma
     if not allowed.any():
         node = columns.facts[int(nodes.argmax())]
         said = next(
-            filter(None, (each.blocking_trait(node, shape) for each in NODE_FILTERS)),
+            filter(None, (each.describe_blocking_trait(node, shape) for each in NODE_FILTERS)),
             "is refused by a plugin",
         )
         start = "but" if nodes.sum() == 1 else "where it may use no node:"
@@ -309,7 +311,7 @@ def _explain_unusable_claims(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]
     """The claims for which the Pod is refused before any node is looked at."""
     objects, pod = waiting.state.volumes, waiting.pod
     for use in waiting.needs.claims:
-        key = use.key_for(pod.key)
+        key = use.claim_key_for_pod(pod.key)
         if (claim := objects.claims.get(key)) is None:
             missing = (
                 f"was not created yet for its ephemeral volume {use.name}"
@@ -360,7 +362,7 @@ def _describe_volume_state(volume: VolumeFacts | None, claim: VolumeClaimFacts) 
         return f"is {volume.phase}"
     if volume.claim is not None and not volume.refers_to_claim(claim):
         return "belongs to another claim"
-    return volume_mismatch(volume, claim.request) or "waits for the PV controller"
+    return find_volume_mismatch(volume, claim.request) or "waits for the PV controller"
 
 
 def _describe_volume_mismatch(objects: VolumeObjects, claim: VolumeClaimFacts) -> str:
@@ -389,16 +391,16 @@ def _explain_unserved_claims(waiting: PodWithVolumes, node: NodeFacts) -> Iterat
     objects = waiting.state.volumes
     claims = sorted(
         filter(objects.has_delayed_binding, waiting.claims),
-        key=lambda one: claim_sort_key(delayed_claim(objects, one)),
+        key=lambda one: claim_sort_key(to_delayed_claim(objects, one)),
     )
-    found = find_volumes_on_node(objects, [delayed_claim(objects, claim) for claim in claims], node)
+    found = find_volumes_on_node(objects, [to_delayed_claim(objects, claim) for claim in claims], node)
     if not isinstance(found, UnservedClaim):
         yield from _explain_member_conflicts(waiting, claims)
         return
     claim = claims[found.number]
-    if found.lack is VolumeLack.CAPACITY:
+    if found.lack is NoVolumeReason.CAPACITY:
         yield claim_obstacle(claim, _describe_storage_shortage(objects, claim, node))
-    elif found.lack is VolumeLack.PROVISIONER:
+    elif found.lack is NoVolumeReason.PROVISIONER:
         free = available_volumes(objects, claim.request)
         if not free:
             yield claim_obstacle(claim, f"gets no volume: {_describe_volume_mismatch(objects, claim)}")
@@ -410,7 +412,7 @@ def _explain_unserved_claims(waiting: PodWithVolumes, node: NodeFacts) -> Iterat
 
 def _describe_storage_shortage(objects: VolumeObjects, claim: VolumeClaimFacts, node: NodeFacts) -> str:
     name = claim.request.storage_class
-    sizes = [each.largest_volume for each in capacities_on(objects, name, node)]
+    sizes = [each.largest_volume for each in storage_capacities_on(objects, name, node)]
     asked, largest = format_amount_pair(MEMORY, claim.request.size, max(sizes, default=0))
     has = f"has room for {largest}" if sizes else "has no CSIStorageCapacity"
     return f"requests {asked}, but StorageClass {name} {has} on {node.name}"

@@ -17,7 +17,7 @@ from ganger.domain.log.events import NodeReason, ShapeFinding
 from ganger.domain.nodes.plugins.inter_pod_affinity import EXISTING_ANTI_AFFINITY
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.registry import filter_named
-from ganger.domain.scheduling.gpu.avoided_nodes import refusals_to_skip
+from ganger.domain.scheduling.gpu.avoided_nodes import refusals_still_in_force
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.why.explaining.misfits.devices import device_obstacles
@@ -121,7 +121,7 @@ def _reasons_without_skipped(state: State, shape: ShapeFinding, now: int) -> Seq
     pod = first_waiting_pod(state, shape) if state.gpu.setbacks.refusals else None
     if pod is None or (entity := state.entity_of(pod)) is None:
         return shape.nodes
-    skipped = len(refusals_to_skip(state, entity, now))
+    skipped = len(refusals_still_in_force(state, entity, now))
     return [each for each in shape.nodes if each.reason != insufficient_text(PODS) or each.count > skipped]
 
 

@@ -76,6 +76,6 @@ def _need_of_group(branch: GroupToTry) -> PlacementNeed:
         members=branch.members,
         children=tuple(map(_need_of_group, branch.children)),
         key=group.topology_key,
-        running=tuple(branch.all_running()) if group.topology_key is not None else (),
+        running=tuple(branch.all_running_members()) if group.topology_key is not None else (),
         is_leaf=branch.is_leaf,
     )

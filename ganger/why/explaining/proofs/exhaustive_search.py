@@ -18,7 +18,7 @@ from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.group_to_try import pods_to_try
 from ganger.domain.scheduling.group_tree import schedule_tree
 from ganger.domain.scheduling.placements import UndeterminedDomain
-from ganger.domain.scheduling.pod_rules import pod_rules_apply
+from ganger.domain.scheduling.pod_rules import inter_pod_rules_apply
 from ganger.domain.scheduling.policies import group_to_try_for, policy_of
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -49,7 +49,7 @@ def search_placements(state: State, entity: Entity, now: int) -> PlacementSearch
     own = pods_to_try(state, entity)
     need = placement_need_of(state, entity)
     usage = policy_of(state).node_usage_for(entity, own, now)
-    rules = pod_rules_apply(state, own)
+    rules = inter_pod_rules_apply(state, own)
     if len(usage) > _MAX_NODES or (rules and any(part.key or not part.is_leaf for part in need.walk())):
         return None
     try:

@@ -4,7 +4,7 @@ from typing import NamedTuple
 
 from ganger.domain.describing.figures import PodPlacement
 from ganger.domain.errors import PluginError
-from ganger.domain.state.gpu.minimum import followers_complete_minimum, irreplaceable_members
+from ganger.domain.state.gpu.minimum import has_minimum_with_followers, irreplaceable_members
 from ganger.domain.state.objects import Group
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -42,7 +42,7 @@ def check_feasibility(state: State, entity: Entity, now: int) -> Feasibility:
 
 
 def _prove_or_search(state: State, entity: Entity, now: int) -> Feasibility:
-    if (root := state.group_of(entity.name)) is not None and followers_complete_minimum(state, root):
+    if (root := state.group_of(entity.name)) is not None and has_minimum_with_followers(state, root):
         return Feasibility(NOT_FOUND)  # the proofs know only Pods that exist
     argument = infeasibility_reason(state, entity, now)
     if argument is not None:
@@ -62,7 +62,7 @@ def _omits_needed_member(state: State, root: Group | None, searched: PlacementSe
     """Whether the placement leaves out a member that the policy `gpu` counts toward the minimum."""
     if state.policy is None or root is None:
         return False
-    leaves = (state.groups[key] for key in state.leaves_of(root.kind, root.key) if key in state.groups)
+    leaves = (state.groups[key] for key in state.leaf_group_keys(root.kind, root.key) if key in state.groups)
     needed = {
         key for leaf in leaves for key in irreplaceable_members(state, leaf) if state.pods[key].node is None
     }

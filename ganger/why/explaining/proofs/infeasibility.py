@@ -31,7 +31,7 @@ def infeasibility_reason(state: State, entity: Entity, now: int) -> str | None:
     need = placement_need_of(state, entity).without_claims()
     if (lacking := _too_few_members_reason(need)) is not None:
         return lacking
-    usage = state.nodes.usage_for_cycle(state.profile_for(state.pending_of(entity)))
+    usage = state.nodes.usage_for_cycle(state.profile_for(state.pending_pods_of(entity)))
     if not len(usage):
         return "there are no nodes"
     apply_reservations(

@@ -13,7 +13,7 @@ from ganger.domain.log.events import PodUpdated, Wait
 from ganger.domain.scheduling.capacity_bound import CapacityBound
 from ganger.domain.scheduling.cycle import next_decision_time
 from ganger.domain.scheduling.gpu import candidates, contenders, holds, order
-from ganger.domain.scheduling.gpu.contenders import earliest_hold_time, hold_order_key, may_hold
+from ganger.domain.scheduling.gpu.contenders import earliest_hold_time, hold_order_key, may_hold_nodes_now
 from ganger.domain.state.queue import Entity
 from ganger.testing.manifests import node, topology_constraint
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
@@ -118,7 +118,7 @@ class AllContenders:
         self.entities = sorted(map(queue.entities.get, names), key=partial(hold_order_key, state))
 
     def overdue(self, _):
-        return (each for each in self.entities if may_hold(self.state, each, self.now))
+        return (each for each in self.entities if may_hold_nodes_now(self.state, each, self.now))
 
     def next_begin(self):
         begins = (earliest_hold_time(self.state, each) for each in self.entities)
@@ -136,7 +136,7 @@ def test_backlog_optimizations_give_same_events_and_timers_as_full_scan(seed):
     fast = random_backlog(seed)
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(holds, "HoldContenders", AllContenders)
-        patch.setattr(candidates._FitChecker, "candidate_buckets", one_bucket_per_entity)
+        patch.setattr(candidates._FitChecker, "buckets_that_may_fit", one_bucket_per_entity)
         plain = random_backlog(seed)
     assert fast.events == plain.events
     assert fast.seen == plain.seen
@@ -160,7 +160,7 @@ def calls_while_jobs_end(patch, waiting, gpus, spec, settings):
     count(CapacityBound, "may_fit")
     count(holds, "HoldCandidate")
     count(candidates, "is_exempt_from_hold")
-    count(candidates, "latest_end")
+    count(candidates, "latest_deadline")
     count(contenders, "earliest_hold_time")
     count(order, "_age_key")
     cluster.run(2)

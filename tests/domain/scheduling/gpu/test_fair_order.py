@@ -90,7 +90,7 @@ def reference_order(state, now, order):
 
 
 def reference_decision(state, now, entities):
-    due = state.queue.first_due(now)
+    due = state.queue.next_entity_to_try(now)
     for entity in entities:
         lane = state.queue.lane_of(entity, now)
         if entity is due or lane is Lane.ACTIVE:

@@ -6,8 +6,8 @@ import pytest
 from ganger.domain.log import events as ev
 from ganger.domain.state.stored_manifests import FOLLOWERS, PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY
 from ganger.domain.workloads.jobs.job_kind import read_job_kind
-from ganger.domain.workloads.jobs.readers.declared import DeclaredReader
-from ganger.domain.workloads.jobs.summaries import read_job
+from ganger.domain.workloads.jobs.readers.declared import JobKindReader
+from ganger.domain.workloads.jobs.summaries import parse_and_summarize_job
 from ganger.testing.manifests import group, node, pod
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 from support.objects.own_kinds import ELASTIC_KIND, elastic_job
@@ -84,8 +84,8 @@ def test_capacity_of_fully_failed_gang_is_kept_unless_its_job_ended(changed, is_
 @pytest.mark.parametrize(("suspend", "is_kept"), [(False, True), (True, False)])
 def test_capacity_of_failed_gang_is_kept_for_unsuspended_custom_job_kind(suspend, is_kept):
     cluster = GpuCluster(*nodes(2)).submit(job("g", 8, 2, labels={"example.com/job": "wren"}))
-    reader = DeclaredReader(read_job_kind(ELASTIC_KIND))
-    body = read_job(reader, msgspec.json.encode(elastic_job("wren", 2, suspend=suspend))).body
+    reader = JobKindReader(read_job_kind(ELASTIC_KIND))
+    body = parse_and_summarize_job(reader, msgspec.json.encode(elastic_job("wren", 2, suspend=suspend))).body
     cluster.append(
         ev.ObjectObserved(key="default/wren", kind=reader.declared.name, object=msgspec.Raw(body), uid="u")
     )

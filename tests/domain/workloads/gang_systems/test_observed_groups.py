@@ -357,7 +357,7 @@ def test_pod_with_malformed_gang_annotation_is_still_logged_and_queued(annotatio
 def test_kai_subgroup_name_with_slash_or_space_is_sanitized() -> None:
     parts = [{"name": "a/b"}, {"name": "c d", "parent": "a/b"}]
     state = _folded(added(_object("scheduling.run.ai/v2alpha2", "PodGroup", "g", {"subGroups": parts})))
-    assert state.leaves_of("CompositePodGroup", "default/g") == ["default/g.c_d"]
+    assert state.leaf_group_keys("CompositePodGroup", "default/g") == ["default/g.c_d"]
 
 
 @pytest.mark.sampled(every=3)

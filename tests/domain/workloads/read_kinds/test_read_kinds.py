@@ -168,7 +168,7 @@ def test_observer_restored_from_journal_emits_no_duplicate_events():
     objects = [job(), pod("Failed"), *(event(f"e{at}", f"R{at}", at) for at in range(12))]
     journal = Journal([])
     assert observed_facts(*objects, observer=Observer(journal))
-    assert observed_facts(*objects, observer=Observer(Journal([journal.next_page().body]))) == []
+    assert observed_facts(*objects, observer=Observer(Journal([journal.take_page_of_changes().body]))) == []
 
 
 def test_prune_preserves_current_objects_and_redaction_removes_all_names(tmp_path):

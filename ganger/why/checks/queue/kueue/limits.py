@@ -8,8 +8,8 @@ from msgspec.structs import replace
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Phrase, Ref, join_phrases
-from ganger.domain.kube.ages import duration_clause
-from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key, round_quota
+from ganger.domain.kube.ages import for_duration_suffix
+from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key, round_up_to_quota_unit
 from ganger.domain.kube.resources import to_quantity
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.quota.answers import FitGrade, FlavorGrade, ProtectedWorkloads, ResourceGrade
@@ -59,7 +59,8 @@ class QueueLimitsCheck(Check):
         if (admission.ahead or admission.blocked_by) and not failed:
             return
         clauses: list[Phrase] = []
-        may_serve = any(each.can_serve for each in failed)  # then it does not matter why the others are out
+        # Then it does not matter why the others are out.
+        may_serve = any(each.fits_if_quota_is_unused for each in failed)
         for grade in sorted(
             failed, key=lambda each: each.out in _EXCLUDED_BY_JOB or (may_serve and bool(each.out))
         ):
@@ -289,7 +290,7 @@ def _describe_quota_user(
     quota = user.reservation
     assert quota is not None
     text = f" uses {format_amount(pair.resource, quota.usage[pair])}{unit}"
-    text += duration_clause(quota.since_us, queued.case.now)
+    text += for_duration_suffix(quota.since_us, queued.case.now)
     pods = [pod for pod in queued.queues.pods_of(user.key) if not pod.terminal]
     if user.evicted:
         text += ", and is being evicted"
@@ -362,7 +363,10 @@ class QueueCoverageCheck(Check):
         queued = queued_workload(case)
         if queued is None or (queue := queued.queue) is None or not (names := queued.admission.uncovered):
             return
-        needs = {name: round_quota(name, total_request(queued.workload.pod_sets, name)) for name in names}
+        needs = {
+            name: round_up_to_quota_unit(name, total_request(queued.workload.pod_sets, name))
+            for name in names
+        }
         clauses: list[Phrase] = [
             (f"ClusterQueue {queue.name} has no {', '.join(names)} in its coveredResources",)
         ]

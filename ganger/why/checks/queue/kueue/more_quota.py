@@ -9,7 +9,7 @@ from ganger.domain.quota.answers import FitGrade, FlavorGrade, ProtectedWorkload
 from ganger.domain.quota.objects import ClusterQueue, FlavorResource, KueueWorkload, QuotaNode, total_request
 from ganger.domain.quota.tree import QuotaTree
 from ganger.domain.workloads.read_kinds.kueue import RESOURCE_FLAVOR
-from ganger.domain.workloads.read_kinds.objects import object_of
+from ganger.domain.workloads.read_kinds.objects import find_manifest
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
 from ganger.why.checks.queue.kueue import remedies
 
@@ -50,7 +50,7 @@ def _raise_limit_remedies(
     tree, lacking = queued.tree, dict[FlavorResource, int]()
     limits: dict[QuotaNode, dict[FlavorResource, int]] = defaultdict(dict)
     for each in short:
-        limit = tree.binding_limit(queue.node, each.pair)
+        limit = tree.tightest_limit(queue.node, each.pair)
         request = _total_request_of_job(queued, queue, each)
         if is_too_large and request <= each.most:
             continue
@@ -70,7 +70,7 @@ def _lacking_quota(tree: QuotaTree, queue: ClusterQueue, pair: FlavorResource, r
     """By how much the limit that binds must rise for `request`. The usage can exceed a lowered limit."""
     if request <= (free := tree.free(queue.node, pair)):
         return 0
-    limit = tree.binding_limit(queue.node, pair)
+    limit = tree.tightest_limit(queue.node, pair)
     beyond = tree.borrowed(limit.node, pair) - (limit.amount if limit.field == "borrowingLimit" else 0)
     return request - free + max(0, beyond)
 
@@ -124,7 +124,7 @@ def _other_flavor_remedies(
         )
     for each in failed:
         if (taint := each.taint) is not None and is_safe_to_tolerate(taint):
-            spec = (object_of(queued.case.state, RESOURCE_FLAVOR, each.flavor) or {}).get("spec") or {}
+            spec = (find_manifest(queued.case.state, RESOURCE_FLAVOR, each.flavor) or {}).get("spec") or {}
             tolerations = [*(spec.get("tolerations") or ()), {"key": taint.key, "operator": "Exists"}]
             phrase = (f"add a toleration for {taint.key} to ResourceFlavor {each.flavor}",)
             yield remedies.set_fields_remedy(

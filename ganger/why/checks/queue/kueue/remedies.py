@@ -10,7 +10,7 @@ from ganger.domain.findings.commands import kubectl_patch, kubectl_replace_field
 from ganger.domain.findings.edits import ChangeObject, Edit, Manifest
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
-from ganger.domain.kube.readable_amounts import format_amount, round_quota
+from ganger.domain.kube.readable_amounts import format_amount, round_up_to_quota_unit
 from ganger.domain.kube.resources import to_quantity
 from ganger.domain.quota.objects import FlavorResource, QuotaNode
 from ganger.domain.workloads.controllers.kueue import queue_labels_patch
@@ -18,7 +18,7 @@ from ganger.domain.workloads.jobs.reader import FieldPath
 from ganger.domain.workloads.queues.kueue.job_workloads import PRIORITY_LABEL
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE, COHORT, KUEUE_GROUP, KUEUE_WORKLOAD
-from ganger.domain.workloads.read_kinds.objects import object_of
+from ganger.domain.workloads.read_kinds.objects import find_manifest
 from ganger.domain.workloads.trimming.declaration import ReadKind
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
 
@@ -61,7 +61,7 @@ def queue_policy_remedy(queue: str, field: str, value: str | int) -> Remedy:
 
 def resource_groups(queued: QueuedWorkload, node: QuotaNode) -> list[Manifest]:
     """`spec.resourceGroups` of a queue or cohort, to be changed by the caller."""
-    manifest = object_of(queued.case.state, _kind_of(node), node.name) or {}
+    manifest = find_manifest(queued.case.state, _kind_of(node), node.name) or {}
     return list((manifest.get("spec") or {}).get("resourceGroups") or ())
 
 
@@ -91,7 +91,7 @@ def raise_quota_remedy(
     for pair, amount in more.items():
         quota, resource = queued.tree.quota(node, pair), pair.resource
         old = quota.nominal if field == "nominalQuota" else quota.borrowing_limit or 0
-        new = round_quota(resource, old + amount)
+        new = round_up_to_quota_unit(resource, old + amount)
         fields.append((("spec", *paths[pair], field), to_quantity(resource, new)))
         step = f"from {format_amount(resource, old)} to {format_amount(resource, new)} {resource}"
         steps.setdefault(pair.flavor, []).append(step)

@@ -31,7 +31,7 @@ class PodsByNode:
         """The keys of the Pods on `node`, in no fixed order."""
         return self._keys.get(node, ())
 
-    def cache_for(self, about: Hashable) -> tuple[dict[str, Any], set[str]]:
+    def cache_and_changed_nodes(self, about: Hashable) -> tuple[dict[str, Any], set[str]]:
         """The caller's cache under the key `about`, and a set that collects the nodes on which Pods change.
 
         Only the most recently used caches are retained.
@@ -50,24 +50,23 @@ class PodsByNode:
         self.mark_node_changed(node)
 
     def mark_node_changed(self, node: str) -> None:
-        """Mark `node` as changed in all caches."""
         for _, changed in self._derived.values():
             changed.add(node)
 
 
 class HeldNodes(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """A gang has held nodes without a break since `since_us`. `room` is what is reserved for it now."""
+    """The nodes that are reserved for a waiting gang (`room`), without a break since `since_us`."""
 
     room: tuple[HeldRoom, ...]
     since_us: int
     turn_us: int = 0
-    """The entry of its namespace in `GpuPart.turns` when the hold began."""
+    """The entry of its namespace in `GpuPolicyState.turns` when the hold began."""
     passed_by: tuple[str, ...] = ()
     """The last entities of higher priority that have started on its nodes since another Pod ended there."""
     FUTILE_AFTER: ClassVar[int] = 3
 
 
-class GpuPart:
+class GpuPolicyState:
     """The fields of the policy `gpu`, set by `gpu.fold`. The values are frozen, so copies share them."""
 
     def __init__(self) -> None:
@@ -94,10 +93,10 @@ class GpuPart:
         self.terminating: dict[str, None] = {}
         """The keys of the Pods on nodes that are being deleted, in no fixed order."""
         self.replicas: dict[str, tuple[set[str], set[str]]] | None = None
-        """The index behind `services.replicas_of`, which makes it when it is first needed."""
+        """The index behind `services.bound_and_pending_replicas`, which makes it when it is first needed."""
         self._residents: PodsByNode | None = None
 
-    def copy(self) -> "GpuPart":
+    def copy(self) -> "GpuPolicyState":
         other = copy(self)
         for name, value in vars(self).items():
             if isinstance(value, dict):
@@ -111,7 +110,7 @@ class GpuPart:
             self._residents = PodsByNode(pods)
         return self._residents
 
-    def update_usage(self, node: str, pod: Pod, count: int, gpus_of: Callable[[Pod], int]) -> None:
+    def update_gpu_usage(self, node: str, pod: Pod, count: int, gpus_of: Callable[[Pod], int]) -> None:
         """Record that `count` Pods like `pod` have come to `node`, or with -1 that `pod` has left it."""
         if self._residents is not None:
             (self._residents.add if count > 0 else self._residents.remove)(node, pod.key)
@@ -133,12 +132,12 @@ class GpuPart:
 # The records of what has gone wrong under the policy `gpu`. The modules beside this one fold them.
 
 
-def namespace_of(job: str) -> str:
+def namespace_of_job(job: str) -> str:
     return job.split("/")[1]
 
 
 class NodeRefusal(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """`node` has refused Pods of one job `times` in a row, last the Pod `pod` at `at_us`, for `reason`."""
+    """The record that `node` has refused Pods of one job `times` in a row, last `pod` at `at_us`."""
 
     node: str
     pod: str
@@ -156,7 +155,7 @@ class NodeRefusal(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
     @property
     def backoff_end_us(self) -> int:
-        """Until then the job skips the node after a rejection, even if it cannot do without it."""
+        """The time until which the job skips the node, even if it cannot do without it."""
         return min(self.until_us, self.at_us + LONGEST_BACKOFF_US)
 
 
@@ -174,12 +173,12 @@ class DeviceErrors(msgspec.Struct, frozen=True, gc=False, array_like=True):
     @property
     def namespace(self) -> str | None:
         """The one namespace of all `jobs`, to which alone the node is closed; None if there are several."""
-        first, *others = set(map(namespace_of, self.jobs))
+        first, *others = set(map(namespace_of_job, self.jobs))
         return None if others else first
 
 
 class Pause(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """The preemption or the hold of an entity has been paused `times`, last until `until_us`."""
+    """The record of how often an entity's preemption or hold was paused, and until when."""
 
     times: int = 0
     until_us: int = 0
@@ -192,7 +191,10 @@ class Pause(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
 
 class JobRecord(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """A job that has started. `owner` replaces its Pods. `revision` is that of the template of a service."""
+    """The history of a job that has started: its wait, its lost Pods and its pauses.
+
+    `owner` replaces its Pods. `revision` is that of the template of a service.
+    """
 
     owner: str
     revision: str = ""

@@ -12,10 +12,10 @@ from ganger.domain.kube.uids import PackedUid
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import MANIFESTS_AT_A_TIME
-from ganger.domain.workloads.jobs.owners import Maker
+from ganger.domain.workloads.jobs.owners import OwnerMetadata
 
 ManifestsAt: TypeAlias = Callable[[Sequence[int]], Mapping[int, Mapping[str, Any]]]
-_MakerCache: TypeAlias = dict[int, tuple[PackedUid, Maker]]
+_OwnerCache: TypeAlias = dict[int, tuple[PackedUid, OwnerMetadata]]
 
 
 class LoggedCluster(Protocol):
@@ -27,26 +27,29 @@ class LoggedCluster(Protocol):
     def manifests_at(self, positions: Sequence[int], /) -> Mapping[int, Mapping[str, Any]]: ...
 
 
-class Makers(NamedTuple):
-    """Reads with `manifests_at` what is not `known`. Positions after `forked_at` are those of a copy."""
+class OwnerLookup(NamedTuple):
+    """Looks up the owners of Pods and groups in their logged manifests, with the cache `known`.
+
+    Positions after `forked_at` are those of a copy of the cluster.
+    """
 
     manifests_at: ManifestsAt
-    known: _MakerCache
+    known: _OwnerCache
     forked_at: int | None = None
 
     @classmethod
-    def of(
+    def for_cluster(
         cls, cluster: LoggedCluster, manifests_at: ManifestsAt | None = None, forked_at: int | None = None
-    ) -> "Makers":
+    ) -> "OwnerLookup":
         """Build one for the States of `cluster`, or for a copy with its own manifests after `forked_at`."""
-        return cls(manifests_at or cluster.manifests_at, _maker_cache_of(cluster.state), forked_at)
+        return cls(manifests_at or cluster.manifests_at, _owner_cache_of(cluster.state), forked_at)
 
-    def with_makers(self, records: Sequence[Pod | Group]) -> Iterator[tuple[Pod | Group, Maker]]:
-        """Yield each of `records` with its Maker: its owners and the labels that name its job."""
-        shared: dict[Maker, Maker] = {}
+    def pair_with_owners(self, records: Sequence[Pod | Group]) -> Iterator[tuple[Pod | Group, OwnerMetadata]]:
+        """Yield each of `records` with its owners and the labels that name its job."""
+        shared: dict[OwnerMetadata, OwnerMetadata] = {}
         for start in range(0, len(records), MANIFESTS_AT_A_TIME):
             page = [
-                (record, self._cached_maker(record))
+                (record, self._cached_owners(record))
                 for record in records[start : start + MANIFESTS_AT_A_TIME]
             ]
             unread = [record.manifest for record, maker in page if maker is None]
@@ -55,26 +58,26 @@ class Makers(NamedTuple):
                 if maker is not None:
                     yield record, maker
                     continue
-                read = Maker.of(manifests[record.manifest]["metadata"])
+                read = OwnerMetadata.from_metadata(manifests[record.manifest]["metadata"])
                 read = shared.setdefault(read, read)
-                if self._is_logged(record):
+                if self._is_from_before_fork(record):
                     self.known[record.manifest] = record.kept_uid, read
                 yield record, read
 
-    def _cached_maker(self, record: Pod | Group) -> Maker | None:
+    def _cached_owners(self, record: Pod | Group) -> OwnerMetadata | None:
         uid, maker = self.known.get(record.manifest, (None, None))
-        return maker if uid == record.kept_uid and self._is_logged(record) else None
+        return maker if uid == record.kept_uid and self._is_from_before_fork(record) else None
 
-    def _is_logged(self, record: Pod | Group) -> bool:
+    def _is_from_before_fork(self, record: Pod | Group) -> bool:
         return self.forked_at is None or record.manifest <= self.forked_at
 
 
-def _maker_cache_of(state: State) -> _MakerCache:
-    """The entries of the current State of a cluster: at most two for each of its Pods and groups.
+def _owner_cache_of(state: State) -> _OwnerCache:
+    """Return the cache of owners for `state`: at most two entries for each of its Pods and groups.
 
     Beyond that, only those of present objects stay. Other threads may change `state` meanwhile.
     """
-    cache: _MakerCache = state.cached(Makers, None, dict)
+    cache: _OwnerCache = state.cached(OwnerLookup, None, dict)
     kinds: tuple[Mapping[str, Pod | Group], ...] = state.pods, state.groups, state.composites
     if len(cache) > 2 * sum(map(len, kinds)):
         present = {record.manifest for records in kinds for record in list(records.values())}

@@ -28,13 +28,12 @@ _POLICIES = {
 
 
 def cluster_queue_of(objects: QuotaObjects, workload: KueueWorkload) -> ClusterQueue | None:
-    """The ClusterQueue that the Workload's LocalQueue names, if both are there."""
     local = objects.local_queues.get(f"{workload.namespace}/{workload.queue}")
     return objects.cluster_queues.get(local.cluster_queue) if local else None
 
 
-def workload_stops(objects: QuotaObjects, workload: KueueWorkload) -> Iterator[QueueStop]:
-    """The stops that lie in the Workload itself."""
+def workload_stop_reasons(objects: QuotaObjects, workload: KueueWorkload) -> Iterator[QueueStop]:
+    """Yield what in the Workload itself bars its admission, whatever the quota."""
     if workload.finished:
         yield QueueStop("finished", "Workload", workload.key)
     if not workload.active:
@@ -48,15 +47,15 @@ def workload_stops(objects: QuotaObjects, workload: KueueWorkload) -> Iterator[Q
         yield QueueStop("backoff", "Workload", workload.key, "status.requeueState.requeueAt")
 
 
-def route_stops(objects: QuotaObjects, workload: KueueWorkload) -> Iterator[QueueStop]:
-    """The stops on the way from the Workload's namespace to a ClusterQueue."""
+def local_queue_stop_reasons(objects: QuotaObjects, workload: KueueWorkload) -> Iterator[QueueStop]:
+    """Yield what bars admission on the way to a ClusterQueue: a missing or held queue, or the namespace."""
     key = f"{workload.namespace}/{workload.queue}"
     if (local := objects.local_queues.get(key)) is None:
-        yield _missing_object_stop(objects, "LocalQueue", key)
+        yield _missing_object_reason(objects, "LocalQueue", key)
         return
-    yield from _stop_policy_stops("LocalQueue", key, local.stop_policy)
+    yield from _stop_policy_reasons("LocalQueue", key, local.stop_policy)
     if (queue := objects.cluster_queues.get(local.cluster_queue)) is None:
-        yield _missing_object_stop(objects, "ClusterQueue", local.cluster_queue)
+        yield _missing_object_reason(objects, "ClusterQueue", local.cluster_queue)
         return
     labels, selector = objects.namespaces.get(local.namespace), queue.namespace_selector
     if labels is None and any(one.key != _NAME_LABEL for one in selector or ()):
@@ -65,16 +64,16 @@ def route_stops(objects: QuotaObjects, workload: KueueWorkload) -> Iterator[Queu
         yield QueueStop("namespaceNotSelected", "ClusterQueue", queue.name, "spec.namespaceSelector")
 
 
-def queue_stops(tree: QuotaTree, queue: ClusterQueue) -> Iterator[QueueStop]:
-    """The stops of all Workloads of `queue`. With one that is certain, Kueue calls the queue inactive."""
+def cluster_queue_stop_reasons(tree: QuotaTree, queue: ClusterQueue) -> Iterator[QueueStop]:
+    """Yield what bars all Workloads of `queue`. With a certain reason, Kueue calls the queue inactive."""
     objects = tree.objects
-    yield from _stop_policy_stops("ClusterQueue", queue.name, queue.stop_policy)
+    yield from _stop_policy_reasons("ClusterQueue", queue.name, queue.stop_policy)
     for flavor in dict.fromkeys(flavor for group in queue.groups for flavor in group.flavors):
         if flavor not in objects.flavors:
-            yield _missing_object_stop(objects, "ResourceFlavor", flavor)
+            yield _missing_object_reason(objects, "ResourceFlavor", flavor)
     for check in sorted(queue.checks):
         if check not in objects.checks:
-            yield _missing_object_stop(objects, "AdmissionCheck", check)
+            yield _missing_object_reason(objects, "AdmissionCheck", check)
         elif not objects.checks[check]:
             yield QueueStop("checkInactive", "AdmissionCheck", check)
     root = tree.path_to_root(queue.node)[-1]
@@ -102,12 +101,12 @@ def due_eviction_reason(objects: QuotaObjects, workload: KueueWorkload) -> str |
     return "ClusterQueueStopped" if queue and queue.stop_policy == "HoldAndDrain" else None
 
 
-def _stop_policy_stops(kind: str, name: str, policy: str) -> Iterator[QueueStop]:
+def _stop_policy_reasons(kind: str, name: str, policy: str) -> Iterator[QueueStop]:
     if policy != "None":
         yield QueueStop(
             "held" if policy in _HOLD_POLICIES else "unknownPolicy", kind, name, "spec.stopPolicy", policy
         )
 
 
-def _missing_object_stop(objects: QuotaObjects, kind: str, name: str) -> QueueStop:
+def _missing_object_reason(objects: QuotaObjects, kind: str, name: str) -> QueueStop:
     return QueueStop("unread" if kind in objects.unread else "missing", kind, name)

@@ -11,10 +11,10 @@ from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import ObjectGone, ObjectObserved
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_kind import JOB_KIND, JobKind, read_job_kind
-from ganger.domain.workloads.jobs.readers.declared import DeclaredReader
-from ganger.domain.workloads.jobs.registry import READER_OF, Readers, readers_in, readers_with
-from ganger.domain.workloads.needed_kinds import DECLARED, OWN, is_needed_kind
-from ganger.domain.workloads.other_kinds import is_confidential
+from ganger.domain.workloads.jobs.readers.declared import JobKindReader
+from ganger.domain.workloads.jobs.registry import READER_OF, ReadersByKind, readers_in, readers_with
+from ganger.domain.workloads.needed_kinds import DECLARED, SCHEDULING_KINDS_BY_NAME, is_needed_kind
+from ganger.domain.workloads.undeclared_kinds import is_secret_or_config_map
 
 
 def is_job_kind_manifest(manifest: Mapping[str, Any]) -> bool:
@@ -24,25 +24,25 @@ def is_job_kind_manifest(manifest: Mapping[str, Any]) -> bool:
     )
 
 
-def read_declarations(documents: Iterable[tuple[Mapping[str, Any], str]]) -> tuple[JobKind, ...]:
+def parse_job_kinds(documents: Iterable[tuple[Mapping[str, Any], str]]) -> tuple[JobKind, ...]:
     """Return the JobKinds in `documents`, which come with their places. Raises BadRequest."""
-    found: dict[str, JobKind] = {}
+    by_name: dict[str, JobKind] = {}
     for document, place in documents:
         try:
             declaration = read_job_kind(document)
-            _validate_kind_is_new(declaration, found.values())
+            _validate_kind_is_new(declaration, by_name.values())
         except ValueError as error:
             raise BadRequest(f"{place}: {error}") from None
-        found[declaration.metadata.name] = declaration
-    return tuple(found.values())
+        by_name[declaration.metadata.name] = declaration
+    return tuple(by_name.values())
 
 
 def _validate_kind_is_new(declaration: JobKind, others: Iterable[JobKind]) -> None:
     """Raise ValueError if the name is taken: logs and answers name a kind without its API group."""
-    kind = declaration.job_kind
-    built_in = (*OWN.values(), *(each.kind for each in DECLARED.values()), JOB_KIND.kind)
+    kind = declaration.declared_kind
+    built_in = (*SCHEDULING_KINDS_BY_NAME.values(), *(each.kind for each in DECLARED.values()), JOB_KIND.kind)
     taken = [(each, "is built in") for each in built_in]
-    taken += ((each.job_kind, "is declared already") for each in others if each != declaration)
+    taken += ((each.declared_kind, "is declared already") for each in others if each != declaration)
     for other, rule in taken:
         if other.resource == kind.resource:
             raise ValueError(f'metadata.name: Invalid value: "{kind.resource}": this kind {rule}')
@@ -52,46 +52,50 @@ def _validate_kind_is_new(declaration: JobKind, others: Iterable[JobKind]) -> No
     if "." not in kind.group:
         rule = "must be the name of a CRD, whose API group has a dot"
         raise ValueError(f'metadata.name: Invalid value: "{kind.resource}": {rule}')
-    if is_needed_kind(kind.group, kind.name) or is_confidential(kind.name):
-        rule = "ganger never reads Secrets or ConfigMaps" if is_confidential(kind.name) else "it is built in"
+    if is_needed_kind(kind.group, kind.name) or is_secret_or_config_map(kind.name):
+        rule = (
+            "ganger never reads Secrets or ConfigMaps"
+            if is_secret_or_config_map(kind.name)
+            else "it is built in"
+        )
         raise ValueError(f'spec.kind: Invalid value: "{kind.name}": {rule}')
 
 
 def describe_kind_mismatch(declaration: JobKind, other: Kind) -> str:
     """Return a sentence if `declaration` seems to be meant for the `other` kind, and does not match it."""
-    own, title = declaration.job_kind, f"the JobKind {declaration.metadata.name} is not used"
+    own, title = declaration.declared_kind, f"the JobKind {declaration.metadata.name} is not used"
     if own.qualified_name == other.qualified_name:
         return "" if other.namespaced else f"{title}: its CRD must be namespaced, and is cluster-wide"
     is_meant = own.singular == other.singular or own.resource == other.resource
     return f"{title} for {other.qualified_name}: it declares {own.qualified_name}" if is_meant else ""
 
 
-def declarations_among(manifests: Iterable[Mapping[str, Any]]) -> tuple[JobKind, ...]:
+def job_kinds_among(manifests: Iterable[Mapping[str, Any]]) -> tuple[JobKind, ...]:
     """Return the JobKinds among the manifests of a change. Raises BadRequest."""
-    return read_declarations((each, "JobKind") for each in manifests if is_job_kind_manifest(each))
+    return parse_job_kinds((each, "JobKind") for each in manifests if is_job_kind_manifest(each))
 
 
-def readers_after_apply(state: State, manifests: Iterable[Mapping[str, Any]]) -> Readers:
+def readers_after_apply(state: State, manifests: Iterable[Mapping[str, Any]]) -> ReadersByKind:
     """Return the readers that `state` would have after `manifests` are applied. Raises BadRequest."""
-    return readers_with([*logged_declarations(state), *declarations_among(manifests)])
+    return readers_with([*logged_job_kinds(state), *job_kinds_among(manifests)])
 
 
-def logged_declarations(state: State) -> tuple[JobKind, ...]:
+def logged_job_kinds(state: State) -> tuple[JobKind, ...]:
     own = (reader for name, reader in readers_in(state).items() if name not in READER_OF)
-    return tuple(reader.declaration for reader in own if isinstance(reader, DeclaredReader))
+    return tuple(reader.declaration for reader in own if isinstance(reader, JobKindReader))
 
 
-def as_manifest(declaration: JobKind) -> dict[str, Any]:
+def job_kind_to_manifest(declaration: JobKind) -> dict[str, Any]:
     manifest: dict[str, Any] = msgspec.json.decode(msgspec.json.encode(declaration))
     return manifest
 
 
-def declaration_events(
+def job_kind_events(
     state: State, declarations: Sequence[JobKind], *, drops_others: bool = False
 ) -> list[ObjectObserved | ObjectGone]:
     """Return the events after which `state` has `declarations`. Of two for one kind, the later counts."""
     logged = state.read_objects.get(JOB_KIND.name, {})
-    bodies = {each.metadata.name: canonical_json(as_manifest(each)) for each in declarations}
+    bodies = {each.metadata.name: canonical_json(job_kind_to_manifest(each)) for each in declarations}
     dropped = sorted(logged.keys() - bodies.keys()) if drops_others else []
     return [
         *(ObjectGone(key=name, kind=JOB_KIND.name, uid=logged[name].uid) for name in dropped),

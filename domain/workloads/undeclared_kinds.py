@@ -13,7 +13,7 @@ import msgspec
 
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_kind import JOB_KIND
-from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.owners import normalize_kind
 from ganger.domain.workloads.jobs.registry import READER_OF, readers_in
 from ganger.domain.workloads.read_kinds.field_selection import as_json
@@ -28,7 +28,7 @@ _OF_PATTERNS: Final = re.compile(r"^(?:Cron|Scaled|Scheduled)|(?:Pipeline|Policy
 
 
 class ObjectName(NamedTuple):
-    """An object that can own others."""
+    """The API group, kind, namespace and name of an object that can own others."""
 
     group: str
     kind: str
@@ -60,7 +60,7 @@ def undeclared_job_kind(group: str, kind: str) -> ReadKind | None:
     if (
         "." not in group
         or not _KIND.fullmatch(kind)
-        or is_confidential(kind)
+        or is_secret_or_config_map(kind)
         or f"{kind}.{group}" == JOB_KIND.name
     ):
         return None
@@ -69,7 +69,7 @@ def undeclared_job_kind(group: str, kind: str) -> ReadKind | None:
     return None if is_needed_kind(group, kind) else READER_OF[f"{kind}.{group}"].declared
 
 
-def is_confidential(kind: str) -> bool:
+def is_secret_or_config_map(kind: str) -> bool:
     return any(word in kind for word in _CONFIDENTIAL)
 
 
@@ -112,12 +112,12 @@ def owners_of(source: Source) -> list[ObjectName]:
 
 
 def select_job_parts(
-    others: Mapping[ObjectName, Source], read: Iterable[Source], asked: str, listed: Container[str] = ()
+    others: Mapping[ObjectName, Source], read: Iterable[Source], kind_word: str, listed: Container[str] = ()
 ) -> set[ObjectName]:
     """Return the `others` that are jobs, are below a job, or are above something that is `read`.
 
-    Jobs are of the `asked` kind, or of one that the user had `listed`. If no kind is asked about, so are the
-    objects that seem to want Pods.
+    Jobs are of the `kind_word` kind, or of one that the user had `listed`. If no kind is asked about, so are
+    the objects that seem to want Pods.
     """
     owners = {name: owners_of(source) for name, source in others.items()}
     selected = {
@@ -125,8 +125,8 @@ def select_job_parts(
         for name, source in others.items()
         if f"{name.kind}.{name.group}" in listed
         or (
-            matches_kind_word(asked, name.group, name.kind)
-            if asked
+            matches_kind_word(kind_word, name.group, name.kind)
+            if kind_word
             else _seems_to_want_pods(name.kind, source)
         )
     }
@@ -145,7 +145,7 @@ def _seems_to_want_pods(kind: str, source: Source) -> bool:
         return False
     try:
         body = msgspec.json.decode(as_json(source))
-        conditions = Section(body).at("status").items_of("conditions")
+        conditions = ManifestSection(body).at("status").items_of("conditions")
         is_well = any((each.text("type"), each.text("status")) == ("Ready", "True") for each in conditions)
         return not is_well and not is_skipped_kind(body)
     except (ValueError, RecursionError):
