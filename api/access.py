@@ -17,7 +17,7 @@ ACCESS_KEY: Final = "ganger.access"
 
 
 class ResourceRight(msgspec.Struct, frozen=True, omit_defaults=True):
-    """A verb on objects. An empty `namespace` or `name` means all of them."""
+    """An RBAC permission for a verb on a resource. An empty `namespace` or `name` means all."""
 
     verb: str
     resource: str
@@ -33,7 +33,7 @@ class ResourceRight(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class PathRight(msgspec.Struct, frozen=True):
-    """An HTTP method, in lower case, on a non-resource URL."""
+    """An RBAC permission for an HTTP method, in lower case, on a non-resource URL."""
 
     verb: str
     path: str
@@ -122,34 +122,32 @@ class UserAccess:
         """Whether the user may use this cluster of the store, and learn its name."""
         return self._account is None or self._account.can_access_cluster(cluster)
 
-    def require(self, *rights: Right) -> None:
+    def require_rights(self, *rights: Right) -> None:
         """Raise Forbidden, in Kubernetes' words, for the first of `rights` that is missing."""
         for right in rights:
             if not self.has_right(right):
                 raise Forbidden(f'forbidden: User "{self.user}" cannot {right}')
 
-    def require_cluster(self, cluster: str) -> None:
+    def require_cluster_access(self, cluster: str) -> None:
         """Raise Forbidden unless the user may use `cluster`. The text does not reveal whether it exists."""
         if not self.can_access_cluster(cluster):
             raise Forbidden(f'forbidden: User "{self.user}" has no rights in the cluster "{cluster}"')
 
-    def checked_rights(self) -> dict[Right, bool]:
+    def right_checks_so_far(self) -> dict[Right, bool]:
         """Each right that was asked about so far, and whether the user has it."""
         return self._answers.copy()
 
-    def granted_rights(self) -> list[Right]:
-        """The rights on which the answer to the request relies so far."""
-        return [right for right, has in self.checked_rights().items() if has]
+    def rights_granted_so_far(self) -> list[Right]:
+        return [right for right, has in self.right_checks_so_far().items() if has]
 
 
 UNRESTRICTED: Final = UserAccess(None)
 
 
 def user_access_of(request: Mapping[str, Any]) -> UserAccess:
-    """The access of a request, or of its scope. A route that needs no token has none."""
+    """Return the user's rights for a request or ASGI scope. Routes that need no token have none."""
     return cast(UserAccess, request[ACCESS_KEY])
 
 
 def access_policy_of(request: Mapping[str, Any]) -> AccessPolicy:
-    """The policy of the server that a request, or its scope, has come to."""
     return cast(AccessPolicy, request["app"].state.policy)

@@ -8,10 +8,10 @@ from fastapi import Depends, FastAPI
 from ganger.api.access import AccessPolicy
 from ganger.api.auth import sign_in
 from ganger.api.auth.guard import AuthGuard
-from ganger.api.cluster_prefix import ClusterPrefix
+from ganger.api.cluster_prefix import ClusterPrefixMiddleware
 from ganger.api.clusters import Clusters
-from ganger.api.compression import Compression
-from ganger.api.concurrency_limits import AllSlots
+from ganger.api.compression import GzipMiddleware
+from ganger.api.concurrency_limits import ServerConcurrencyLimits
 from ganger.api.cross_site import CrossSiteGuard
 from ganger.api.docs_page import router as docs_page
 from ganger.api.errors import add_error_handlers
@@ -94,7 +94,7 @@ def create_app(
     app.state.clusters = clusters
     app.state.policy = policy or AccessPolicy()
     app.state.title = title
-    app.state.slots = AllSlots()
+    app.state.slots = ServerConcurrencyLimits()
     ganger_routers = (
         history.router,
         why.router,
@@ -128,7 +128,7 @@ def create_app(
     app.add_middleware(FastPath)
     app.add_middleware(TenantFilter)
     app.add_middleware(AuthGuard, routes=app.routes)
-    app.add_middleware(ClusterPrefix)
-    app.add_middleware(Compression)
+    app.add_middleware(ClusterPrefixMiddleware)
+    app.add_middleware(GzipMiddleware)
     app.add_middleware(CrossSiteGuard, names=allowed_hosts)
     return app

@@ -82,7 +82,7 @@ def media_type_of(request: Request) -> str:
 
 
 def media_type_error(accepted: Iterable[str], why: str = "") -> UnsupportedMediaType:
-    """The refusal of a body in a format that is not `accepted`, with Kubernetes' text and then `why`."""
+    """Build the 415 error that lists the `accepted` media types, followed by `why`."""
     return UnsupportedMediaType(
         "the body of the request was in an unknown format - accepted media types include:"
         f" {', '.join(accepted)}{why}"
@@ -127,7 +127,7 @@ def _check_json(body: bytes) -> None:
 
 
 def _describe_json_error(body: bytes) -> str | None:
-    """Return None if Python's JSON reader accepts `body`."""
+    """Describe the syntax error in `body`; None if Python's JSON reader accepts it."""
     try:
         json.loads(body)
     except json.JSONDecodeError as error:

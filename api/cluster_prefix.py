@@ -15,14 +15,14 @@ CLUSTER_KEY = "ganger.cluster"
 _PREFIX = re.compile(r"/clusters/([^/]+)(/.*)?")
 
 
-class ClusterPrefix:
-    """Strips prefix and slash, so each route is defined once. Refuses NUL, which PostgreSQL cannot store."""
+class ClusterPrefixMiddleware:
+    """Strips `/clusters/{name}` and a final slash from paths. Refuses NUL, which PostgreSQL cannot store."""
 
     def __init__(self, app: ASGIApp) -> None:
         self._app = app
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        if scope["type"] == "http" and (refusal := _nul_byte_error(scope)) is not None:
+        if scope["type"] == "http" and (refusal := _find_nul_byte_error(scope)) is not None:
             await error_response(refusal)(scope, receive, send)
             return
         if scope["type"] == "http" and (match := _PREFIX.fullmatch(scope["path"])):
@@ -39,8 +39,7 @@ class ClusterPrefix:
         await self._app(scope, receive, send)
 
 
-def _nul_byte_error(scope: Scope) -> GangerError | None:
-    """The refusal of a request with NUL in its path or query; None if it has none."""
+def _find_nul_byte_error(scope: Scope) -> GangerError | None:
     if "\0" in scope["path"]:
         return unknown_route_error()
     if b"%00" in scope["query_string"]:

@@ -14,8 +14,8 @@ from fastapi import Depends, Request
 from ganger.api.access import user_access_of
 from ganger.api.cluster_prefix import CLUSTER_KEY
 from ganger.api.errors import bad_value_error
-from ganger.api.kubernetes.watch_stream import Broadcast
-from ganger.api.log_stream import Tail
+from ganger.api.kubernetes.watch_stream import WatchBroadcaster
+from ganger.api.log_stream import LogGrowthWaiter
 from ganger.api.monitoring.metrics import Metrics
 from ganger.api.pages.page_cache import PageCache
 from ganger.api.tenants.names import NameIndex
@@ -42,14 +42,14 @@ OPENERS: Final = 4
 
 @dataclass(frozen=True)
 class ServedCluster:
-    """An open cluster, with its request queue, the followers of its log, and its cached answers."""
+    """An open cluster, with its queue of writes, its watch streams and its caches."""
 
     cluster: Cluster
     log: EventLog
     """The log that the followers and the cached answers are about."""
     requests: RequestBatcher
-    tail: Tail
-    broadcast: Broadcast
+    tail: LogGrowthWaiter
+    broadcast: WatchBroadcaster
     help: HelpCache
     trials: RemedySimulator
     pages: PageCache
@@ -94,7 +94,7 @@ class Clusters:
         self._open = {} if saved is None else {default: self._start_serving(saved)}
         self._closed = False
         self.open(default)
-        self.health = HealthChecker(self._check_store)
+        self.health = HealthChecker(self._check_store_health)
         self.workers = Pool(store, self._create_worker) if work else None
         if self.workers is not None:
             self.workers.start()
@@ -126,7 +126,7 @@ class Clusters:
             return served
 
     def end_watches(self) -> None:
-        """End the answers that follow a log."""
+        """End all open watches and event streams."""
         for served in self.all_open():
             served.tail.close()
 
@@ -141,17 +141,17 @@ class Clusters:
             self.workers.stop()
         self.health.close()
 
-    def _check_store(self) -> None:
+    def _check_store_health(self) -> None:
         """Raise StoreError if this server could not write, or, if it only reads, could not read."""
         self._reopen_rewound_clusters()
         if self.store.read_only:
             check_readable(self.store)
             return
         check_writable(self.store)
-        self.store.clock_skew.check(wall_us, steady_us)
+        self.store.clock_skew.raise_if_skewed(wall_us, steady_us)
 
     def _reopen_rewound_clusters(self) -> None:
-        """End the watches of clusters whose store went back, also if no request comes."""
+        """Reopen the clusters whose store has lost commits, ending their watches, even without a request."""
         try:
             behind = self.store.change_feed.reset_rewound_streams()
             check_readable(self.store)
@@ -172,14 +172,14 @@ class Clusters:
         return cluster
 
     def _start_serving(self, cluster: Cluster) -> ServedCluster:
-        self.metrics.watch(cluster)
+        self.metrics.add_cluster(cluster)
         return self._build_served_cluster(cluster, RequestBatcher(cluster, self._writers))
 
     def _build_served_cluster(self, cluster: Cluster, requests: RequestBatcher) -> ServedCluster:
         """Wrap `cluster` with new followers and empty caches."""
-        tail = Tail(self.store, cluster.log.stream)
+        tail = LogGrowthWaiter(self.store, cluster.log.stream)
         kept = HelpCache(cluster)
-        broadcast, pages = Broadcast(cluster, tail), PageCache(cluster)
+        broadcast, pages = WatchBroadcaster(cluster, tail), PageCache(cluster)
         return ServedCluster(
             cluster, cluster.log, requests, tail, broadcast, kept, RemedySimulator(kept), pages
         )
@@ -191,7 +191,7 @@ class Clusters:
 
     def _create_worker(self, name: str) -> Worker:
         cluster = self.open(name).cluster
-        return Worker(cluster, limits=SERVER_LIMITS, timed=self.metrics.attempt_timer(cluster))
+        return Worker(cluster, limits=SERVER_LIMITS, timed=self.metrics.make_attempt_time_observer(cluster))
 
 
 async def _get_clusters(request: Request) -> Clusters:

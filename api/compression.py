@@ -26,9 +26,7 @@ _GZIP: Final = 16 + zlib.MAX_WBITS
 """For zlib: with the header of gzip."""
 
 
-class Compression:
-    """ASGI middleware that compresses the responses of `app`."""
-
+class GzipMiddleware:
     def __init__(self, app: ASGIApp) -> None:
         self._app = app
 

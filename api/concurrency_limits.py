@@ -24,7 +24,7 @@ LARGE_LIST_SIZE: Final = 500
 """A list of more objects is slow. kubectl reads so many in one request."""
 
 
-class Slots:
+class ConcurrencyLimit:
     """Limits how many answers are `made` at a time, and how many requests are `waiting`; for one event
     loop.
 
@@ -94,53 +94,52 @@ class _QueuedSemaphore:
             self._waiting += 1
 
 
-class AllSlots:
+class ServerConcurrencyLimits:
     """The slots of one server: one set for questions such as `why`, which may take seconds, one for long
     lists, and one for exports, which last as long as their clients read."""
 
     def __init__(self) -> None:
-        self.questions = Slots(made=3, waiting=12)
-        self.lists = Slots(made=2, waiting=256)
-        self.exports = Slots(made=2, waiting=0)
+        self.questions = ConcurrencyLimit(made=3, waiting=12)
+        self.lists = ConcurrencyLimit(made=2, waiting=256)
+        self.exports = ConcurrencyLimit(made=2, waiting=0)
 
 
-def slots_of(request: Request) -> AllSlots:
-    """The slots of the server that answers `request`."""
-    return cast(AllSlots, request.app.state.slots)
+def concurrency_limits_of(request: Request) -> ServerConcurrencyLimits:
+    return cast(ServerConcurrencyLimits, request.app.state.slots)
 
 
-class SlotRoute(APIRoute):
-    """A route whose answers are slow."""
+class LimitedRoute(APIRoute):
+    """A route whose answers are slow, so that only a few are computed at a time."""
 
-    def required_slots(self, request: Request) -> Slots | None:
-        """The set from which the answer needs a slot; None if it needs none."""
-        return slots_of(request).questions
+    def concurrency_limit_for(self, request: Request) -> ConcurrencyLimit | None:
+        """Return the limit that applies to `request`; None if it is not limited."""
+        return concurrency_limits_of(request).questions
 
     def get_route_handler(self) -> Callable[[Request], Coroutine[Any, Any, Response]]:
         answer = super().get_route_handler()
 
-        async def handle_in_slot(request: Request) -> Response:
-            slots = self.required_slots(request)
+        async def handle_within_limit(request: Request) -> Response:
+            slots = self.concurrency_limit_for(request)
             if slots is None:
                 return await answer(request)
             async with slots.acquire(request):
                 return await answer(request)
 
-        return handle_in_slot
+        return handle_within_limit
 
 
-class PastRoute(SlotRoute):
-    """A route that is slow only for the past, since that State must be folded first."""
+class PastStateRoute(LimitedRoute):
+    """A route that is limited only for requests about the past, which must replay the log."""
 
-    def required_slots(self, request: Request) -> Slots | None:
-        return slots_of(request).questions if needs_past_state(request) else None
+    def concurrency_limit_for(self, request: Request) -> ConcurrencyLimit | None:
+        return concurrency_limits_of(request).questions if needs_past_state(request) else None
 
 
-class ScanRoute(SlotRoute):
+class LogScanRoute(LimitedRoute):
     """A route whose lists are slow, since they read much of the log."""
 
-    def required_slots(self, request: Request) -> Slots | None:
-        return None if "position" in request.path_params else slots_of(request).lists
+    def concurrency_limit_for(self, request: Request) -> ConcurrencyLimit | None:
+        return None if "position" in request.path_params else concurrency_limits_of(request).lists
 
 
 def needs_past_state(request: Request) -> bool:

@@ -3,7 +3,8 @@
 A page of any site can make a browser send requests to the user's machine and network (cross-site request
 forgery). It can also use a host name that resolves to this server, so that the browser lets the page read the
 answers (DNS rebinding). The page cannot change three headers: `Host` has the name under which the browser
-found the server, `Origin` and `Sec-Fetch-Site` have the site of the page. Other programs send only `Host`.
+found the server, `ForkOrigin` and `Sec-Fetch-Site` have the site of the page. Other programs send only
+`Host`.
 
 Sources: RFC 9110 §7.2 and RFC 9112 §3.2 (Host); Fetch §3.2 (Origin); W3C Fetch Metadata.
 """
@@ -34,12 +35,12 @@ class CrossSiteGuard:
         self._names = frozenset(map(_normalize_hostname, names))
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        if scope["type"] == "http" and (refusal := self._find_refusal(scope)) is not None:
+        if scope["type"] == "http" and (refusal := self._find_host_or_origin_error(scope)) is not None:
             await error_response(refusal)(scope, receive, send)
             return
         await self._app(scope, receive, send)
 
-    def _find_refusal(self, scope: Scope) -> GangerError | None:
+    def _find_host_or_origin_error(self, scope: Scope) -> GangerError | None:
         headers = Headers(scope=scope)
         hosts = [host for host in headers.getlist("host") if host]
         if not hosts and scope["http_version"] == "1.0":  # not a browser: those send Host
@@ -73,7 +74,7 @@ class _HostPort(NamedTuple):
 
 
 def _parse_host_port(text: str) -> _HostPort | None:
-    """The host in a `Host` header, or in an `Origin` after the scheme; None if it is malformed."""
+    """The host in a `Host` header, or in an `ForkOrigin` after the scheme; None if it is malformed."""
     match = _AUTHORITY.fullmatch(text)
     return None if match is None else _HostPort(_normalize_hostname(match[1]), match[2] or "")
 
@@ -91,7 +92,7 @@ def _is_ip_address(name: str) -> bool:
 
 
 def _is_cross_site(headers: Headers, host: _HostPort) -> bool:
-    """Whether a page of another site sent this, by `Sec-Fetch-Site` or, from older browsers, `Origin`."""
+    """Whether a page of another site sent this, by `Sec-Fetch-Site` or, from older browsers, `ForkOrigin`."""
     if (site := headers.get("sec-fetch-site")) is not None:
         return site not in _OWN_PAGES
     return any(not _is_same_origin(origin, host) for origin in headers.getlist("origin"))

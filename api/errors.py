@@ -36,14 +36,10 @@ class NotAcceptable(Refused):
 
 
 class RequestEntityTooLarge(Refused):
-    """The body is too large."""
-
     reason = "RequestEntityTooLarge"
 
 
 class UnsupportedMediaType(Refused):
-    """The body is in a format that is not accepted."""
-
     reason = "UnsupportedMediaType"
 
 
@@ -72,11 +68,10 @@ def bad_value_error(field: str, value: object, rule: str) -> BadRequest:
 def bad_parameter_error(error: RequestValidationError) -> BadRequest:
     """Convert FastAPI's first validation error to a BadRequest."""
     first = error.errors()[0]
-    return field_error(str(first["loc"][-1]), first)
+    return pydantic_error_to_bad_request(str(first["loc"][-1]), first)
 
 
-def field_error(field: str, found: Mapping[str, Any]) -> BadRequest:
-    """Convert pydantic's error `found` about `field` to a BadRequest."""
+def pydantic_error_to_bad_request(field: str, found: Mapping[str, Any]) -> BadRequest:
     if found["type"] == "missing":
         return BadRequest(f"{field}: Required value")
     if found["type"] == "extra_forbidden":
@@ -93,7 +88,7 @@ def wrong_method_error() -> MethodNotAllowed:
 
 
 def add_error_handlers(app: FastAPI) -> None:
-    """Answer every error with a Status."""
+    """Make `app` answer every error with a Kubernetes `Status`."""
     app.add_exception_handler(GangerError, handle_ganger_error)
     app.add_exception_handler(HTTPException, _handle_http_error)
     app.add_exception_handler(RequestValidationError, _handle_validation_error)

@@ -23,9 +23,7 @@ MAX_IDLE: Final = 512
 class Timer(Protocol):
     """A call that is scheduled for later."""
 
-    def cancel(self) -> None:
-        """Do not make the call."""
-        ...
+    def cancel(self) -> None: ...
 
 
 CallLater = Callable[[float, Callable[[], None]], Timer]
@@ -52,7 +50,7 @@ class IdleConnections:
         self._oldest_first.pop(connection, None)
 
 
-class Connection(HttpToolsProtocol):
+class TimeLimitedConnection(HttpToolsProtocol):
     """uvicorn's HTTP connection, closed if the client does not send the rest of a request in time."""
 
     def __init__(self, *, idle: IdleConnections, later: CallLater | None = None, **given: Any) -> None:

@@ -41,7 +41,7 @@ _OPENED: Final = b": following\n\n"
 _HEARTBEAT: Final = b": nothing new\n\n"
 
 
-class Tail:
+class LogGrowthWaiter:
     """Lets followers of `stream` wait, on the event loop, for new events."""
 
     def __init__(self, store: Store, stream: str) -> None:
@@ -54,7 +54,6 @@ class Tail:
 
     @property
     def closed(self) -> bool:
-        """Whether the server stops following the log."""
         return self._closed
 
     async def wait(self, after: int, timeout_s: float) -> bool:
@@ -66,9 +65,9 @@ class Tail:
                 return True
             self._waiting.add(waiter)
             if self._unsubscribe is None:
-                self._unsubscribe = self._change_feed.subscribe(self._on_growth)
+                self._unsubscribe = self._change_feed.subscribe(self._wake_if_own_stream)
         try:
-            if self._change_feed.position(self._stream) <= after:
+            if self._change_feed.last_reported_position(self._stream) <= after:
                 await asyncio.wait_for(event.wait(), timeout_s)
         except TimeoutError:
             return False
@@ -78,14 +77,14 @@ class Tail:
         return True
 
     def close(self) -> None:
-        """End all waits."""
+        """Wake all waiters, and unsubscribe from the store."""
         with self._lock:
             self._closed = True
             self._wake_waiters()
             if self._unsubscribe is not None:
                 self._unsubscribe()
 
-    def _on_growth(self, stream: str, _position: int) -> None:
+    def _wake_if_own_stream(self, stream: str, _position: int) -> None:
         if stream == self._stream:
             with self._lock:
                 self._wake_waiters()
@@ -104,7 +103,11 @@ async def with_opening_comment(frames: AsyncIterator[bytes]) -> AsyncIterator[by
 
 
 async def stream_sse_events(
-    events: EventLog, tail: Tail, after: int, subjects: Sequence[str] = (), types: Sequence[str] = ()
+    events: EventLog,
+    tail: LogGrowthWaiter,
+    after: int,
+    subjects: Sequence[str] = (),
+    types: Sequence[str] = (),
 ) -> AsyncIterator[bytes]:
     """The events after `after` as server-sent events, then each new one as it is appended.
 
@@ -114,7 +117,7 @@ async def stream_sse_events(
     heartbeat_at = time.monotonic() + HEARTBEAT_S
     while not tail.closed:
         try:
-            page, after = await run_in_threadpool(_next_page, events, after, subjects, types)
+            page, after = await run_in_threadpool(_next_page_and_position, events, after, subjects, types)
         except TRANSIENT_ERRORS:
             await asyncio.sleep(RETRY_S)
             continue
@@ -129,7 +132,7 @@ async def stream_sse_events(
         await tail.wait(after, heartbeat_at - time.monotonic())
 
 
-def _next_page(
+def _next_page_and_position(
     events: EventLog, after: int, subjects: Sequence[str], types: Sequence[str]
 ) -> tuple[list[StoredEvent], int]:
     """The next events for a follower, and the position up to which there are no others."""
@@ -172,7 +175,7 @@ def _events_of_types(
 
 def resolve_start_position(events: EventLog, after: int) -> int:
     """`after`, or the position before the first event for 0. Raises Expired if the log begins later."""
-    begins = events.begins_after()
+    begins = events.position_before_start()
     if 0 < after < begins:
         raise before_log_start_error(after, begins)
     return after or begins

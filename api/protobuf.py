@@ -54,7 +54,7 @@ def _decode_message(data: bytes, message: Message) -> dict[str, Any]:
         if field is None:
             raise BadRequest(f"body: field {number} of a protobuf message is unknown")
         read = field.read(value)
-        if isinstance(read, _Entry):
+        if isinstance(read, _MapEntry):
             decoded.setdefault(field.name, {})[read.key] = read.value
         elif field.many:
             decoded.setdefault(field.name, []).append(read)
@@ -93,9 +93,7 @@ def _read_varint(data: bytes, at: int) -> tuple[int, int]:
     raise BadRequest("body: a number of a protobuf message is too long")
 
 
-class _Entry(NamedTuple):
-    """An entry of a map."""
-
+class _MapEntry(NamedTuple):
     key: str
     value: Any
 
@@ -124,14 +122,13 @@ def _as_bool(value: Value) -> bool:
     return _as_int64(value) != 0
 
 
-def _nested(message: Message) -> Reader:
-    """Return a reader for a field whose value is a `message`."""
+def _nested_message_reader(message: Message) -> Reader:
     return lambda value: _decode_message(_as_bytes(value), message)
 
 
-def _as_map_entry(value: Value) -> _Entry:
+def _as_map_entry(value: Value) -> _MapEntry:
     entry = _decode_message(_as_bytes(value), {1: Field("key", _as_text), 2: Field("value", _as_text)})
-    return _Entry(entry.get("key", ""), entry.get("value", ""))
+    return _MapEntry(entry.get("key", ""), entry.get("value", ""))
 
 
 def _as_timestamp(value: Value) -> str | None:
@@ -155,7 +152,9 @@ def _as_int_or_string(value: Value) -> int | str:
 
 
 _ENVELOPE: Final[Message] = {
-    1: Field("typeMeta", _nested({1: Field("apiVersion", _as_text), 2: Field("kind", _as_text)})),
+    1: Field(
+        "typeMeta", _nested_message_reader({1: Field("apiVersion", _as_text), 2: Field("kind", _as_text)})
+    ),
     2: Field("raw", _as_bytes),
     3: Field("contentEncoding", _as_text),
     4: Field("contentType", _as_text),
@@ -181,7 +180,7 @@ _METADATA: Final[Message] = {
     10: Field("deletionGracePeriodSeconds", _as_int64, zero=True),
     11: Field("labels", _as_map_entry),
     12: Field("annotations", _as_map_entry),
-    13: Field("ownerReferences", _nested(_OWNER), many=True),
+    13: Field("ownerReferences", _nested_message_reader(_OWNER), many=True),
     14: Field("finalizers", _as_text, many=True),
 }
 _REQUIREMENT: Final[Message] = {
@@ -191,7 +190,7 @@ _REQUIREMENT: Final[Message] = {
 }
 _SELECTOR: Final[Message] = {
     1: Field("matchLabels", _as_map_entry),
-    2: Field("matchExpressions", _nested(_REQUIREMENT), many=True),
+    2: Field("matchExpressions", _nested_message_reader(_REQUIREMENT), many=True),
 }
 _CONDITION: Final[Message] = {
     1: Field("type", _as_text),
@@ -207,30 +206,30 @@ _BUDGET_STATUS: Final[Message] = {
     4: Field("currentHealthy", _as_int64),
     5: Field("desiredHealthy", _as_int64),
     6: Field("expectedPods", _as_int64),
-    7: Field("conditions", _nested(_CONDITION), many=True),
+    7: Field("conditions", _nested_message_reader(_CONDITION), many=True),
 }
 _BUDGET_SPEC: Final[Message] = {
     1: Field("minAvailable", _as_int_or_string, zero=True),
-    2: Field("selector", _nested(_SELECTOR), zero=True),
+    2: Field("selector", _nested_message_reader(_SELECTOR), zero=True),
     3: Field("maxUnavailable", _as_int_or_string, zero=True),
     4: Field("unhealthyPodEvictionPolicy", _as_text),
 }
 _PRECONDITIONS: Final[Message] = {1: Field("uid", _as_text), 2: Field("resourceVersion", _as_text)}
 _OPTIONS: Final[Message] = {
     1: Field("gracePeriodSeconds", _as_int64, zero=True),
-    2: Field("preconditions", _nested(_PRECONDITIONS)),
+    2: Field("preconditions", _nested_message_reader(_PRECONDITIONS)),
     3: Field("orphanDependents", _as_bool, zero=True),
     4: Field("propagationPolicy", _as_text),
     5: Field("dryRun", _as_text, many=True),
     6: Field("ignoreStoreReadErrorWithClusterBreakingPotential", _as_bool, zero=True),
 }
-_METADATA_FIELD: Final = Field("metadata", _nested(_METADATA))
+_METADATA_FIELD: Final = Field("metadata", _nested_message_reader(_METADATA))
 
 _KINDS: Final[Mapping[tuple[str, str], Message]] = {
     ("v1", "Namespace"): {
         1: _METADATA_FIELD,
-        2: Field("spec", _nested({1: Field("finalizers", _as_text, many=True)})),
-        3: Field("status", _nested({1: Field("phase", _as_text)})),
+        2: Field("spec", _nested_message_reader({1: Field("finalizers", _as_text, many=True)})),
+        3: Field("status", _nested_message_reader({1: Field("phase", _as_text)})),
     },
     ("scheduling.k8s.io/v1", "PriorityClass"): {
         1: _METADATA_FIELD,
@@ -241,8 +240,8 @@ _KINDS: Final[Mapping[tuple[str, str], Message]] = {
     },
     ("policy/v1", "PodDisruptionBudget"): {
         1: _METADATA_FIELD,
-        2: Field("spec", _nested(_BUDGET_SPEC)),
-        3: Field("status", _nested(_BUDGET_STATUS)),
+        2: Field("spec", _nested_message_reader(_BUDGET_SPEC)),
+        3: Field("status", _nested_message_reader(_BUDGET_STATUS)),
     },
     **{
         (version, "DeleteOptions"): _OPTIONS

@@ -19,12 +19,11 @@ _encode = msgspec.json.Encoder().encode
 
 
 def json_reply(body: Any, *, code: int = 200, warnings: Iterable[str] = ()) -> Response:
-    """`body` as JSON; each warning is a header, which kubectl prints."""
-    return bytes_reply(_encode(body), code=code, warnings=warnings)
+    """Respond with `body` as JSON. Each warning becomes a header, which kubectl prints."""
+    return raw_json_reply(_encode(body), code=code, warnings=warnings)
 
 
-def bytes_reply(body: bytes, *, code: int = 200, warnings: Iterable[str] = ()) -> Response:
-    """Respond with `body`, which is JSON already."""
+def raw_json_reply(body: bytes, *, code: int = 200, warnings: Iterable[str] = ()) -> Response:
     reply = Response(body, status_code=code, media_type=JSON)
     reply.raw_headers += [(b"warning", _warning_header(text)) for text in _truncate_warnings(list(warnings))]
     return reply

@@ -94,7 +94,7 @@ def _walk_structs_and_enums(value: object, seen: set[type]) -> Iterator[StructTy
 
 
 def _describe_enum_values(values: type[enum.Enum], texts: dict[str, str]) -> str:
-    """A list in Markdown, to follow a paragraph. It is empty if no value has a docstring."""
+    """Return a Markdown list of the enum's documented values; empty if none has a docstring."""
     lines = [f"\n- `{each.value}`: {texts[each.name]}" for each in values if each.name in texts]
     return "".join(["\n", *lines]) if lines else ""
 
@@ -299,11 +299,11 @@ def response_schemas() -> dict[str, dict[str, Any]]:
     found = _schemas_with_descriptions(_ANSWERS)
     del found[LoggedEvent.__name__]  # Python gets this decoded event, but the routes send the stored line
     stored = {LoggedEvent.__name__: EVENT}
-    sent = {name: _require_defaulted_fields(_rename_refs(schema, stored)) for name, schema in found.items()}
+    sent = {name: _mark_defaults_as_required(_rename_refs(schema, stored)) for name, schema in found.items()}
     return sent | _event_schemas(sent[EVENT], taken=sent)
 
 
-def _require_defaulted_fields(schema: dict[str, Any]) -> dict[str, Any]:
+def _mark_defaults_as_required(schema: dict[str, Any]) -> dict[str, Any]:
     """Mark the fields with a default as required: responses always have them."""
     fields: Mapping[str, dict[str, Any]] = schema.get("properties", {})
     always = {*schema.get("required", ()), *(name for name, each in fields.items() if "default" in each)}
@@ -318,7 +318,7 @@ def _require_defaulted_fields(schema: dict[str, Any]) -> dict[str, Any]:
 
 
 def schema_ref(answer: type | UnionType) -> dict[str, Any]:
-    """The schema that refers to that of `answer`, or of each type of a union."""
+    """Return a `$ref` to the schema of `answer`; for a union, an `anyOf` of them."""
     if isinstance(answer, UnionType):
         return {"anyOf": [schema_ref(each) for each in get_args(answer)]}
     return {"$ref": REFERENCE.format(name=answer.__name__)}
@@ -329,7 +329,7 @@ def request_body_schema(model: type[BaseModel]) -> dict[str, Any]:
     return model.model_json_schema(ref_template="#/components/schemas/{model}")
 
 
-def route_responses(
+def openapi_responses(
     answer: type | UnionType, *refusals: int, code: int = 200, texts: Iterable[str] = ()
 ) -> dict[int | str, dict[str, Any]]:
     """Describe a route's responses: `answer`, also as the media types `texts`, or a Status for `refusals`."""
@@ -371,7 +371,6 @@ def _event_schemas(envelope: Schema, taken: Container[str]) -> dict[str, Schema]
 
 
 def _rename_refs(schema: Any, names: Mapping[str, str]) -> Any:
-    """A copy of `schema` that refers to other schemas by their new `names`."""
     if isinstance(schema, list):
         return [_rename_refs(each, names) for each in schema]
     if not isinstance(schema, dict):
@@ -411,7 +410,7 @@ def _envelope_fields_schema(envelope: Schema) -> Schema:
 
 
 def _event_schema(kind: str, payload: Schema, fields: Mapping[str, Schema]) -> Schema:
-    """The event of the type `kind`. `fields` are those of the envelope."""
+    """Return the schema of events of type `kind`. `fields` are those of the envelope."""
     content: Schema = {"$ref": REFERENCE.format(name=payload["title"])}
     if payload["required"]:  # otherwise an empty payload is valid already
         content = {"anyOf": [content, {"$ref": REFERENCE.format(name=_HIDDEN)}]}

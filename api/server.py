@@ -16,10 +16,10 @@ import uvloop
 
 from ganger.api.access import AccessPolicy
 from ganger.api.app import create_app
-from ganger.api.auth.policy_setup import open_access_policy, require_auth_if_exposed
+from ganger.api.auth.policy_setup import access_policy_from_options, require_auth_if_exposed
 from ganger.api.auth.server_options import ServerOptions
 from ganger.api.clusters import Clusters
-from ganger.api.idle_connections import Connection, IdleConnections
+from ganger.api.idle_connections import IdleConnections, TimeLimitedConnection
 from ganger.api.listening import listener_url, open_listener
 from ganger.api.monitoring.recorder_metrics import RecorderMetrics
 from ganger.api.monitoring.scheduler_metrics import register_scheduler_metrics
@@ -50,16 +50,16 @@ class Endpoint(NamedTuple):
 
 
 @contextmanager
-def open_endpoint(options: ServerOptions, cluster_name: str) -> Iterator[Endpoint]:
+def bind_port_and_load_auth(options: ServerOptions, cluster_name: str) -> Iterator[Endpoint]:
     """Check `options` and take the port, without a store.
 
-    Raises CannotListen, and as `open_access_policy`.
+    Raises CannotListen, and as `access_policy_from_options`.
     """
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
     logging.getLogger("alembic").setLevel(logging.WARNING)
     with (
         open_listener(options.host, options.port, partial(require_auth_if_exposed, options)) as listener,
-        open_access_policy(options, cluster_name) as policy,
+        access_policy_from_options(options, cluster_name) as policy,
     ):
         yield Endpoint(options, listener, policy)
 
@@ -87,7 +87,7 @@ def serve(
 
 
 def serve_saved_cluster(cluster: Cluster, endpoint: Endpoint) -> None:
-    """As `serve`, for the cluster of a file, whose time stands still."""
+    """Serve a cluster that was read from a file, with a stopped clock, until SIGTERM or SIGINT."""
     if isinstance(cluster, ListedCluster):
         cluster.write_log()
     store, name = cluster.log.store, cluster.log.stream
@@ -116,7 +116,7 @@ def _run_server(
 
 
 class _Server(uvicorn.Server):
-    """uvicorn, except that answers which follow a log are ended first: they would never end by themselves."""
+    """A uvicorn server that ends watches and event streams at shutdown, as they never end by themselves."""
 
     def __init__(self, clusters: Clusters, endpoint: Endpoint, signals: list[int]) -> None:
         options = endpoint.options
@@ -127,7 +127,7 @@ class _Server(uvicorn.Server):
                 create_app(clusters, options.allowed_hosts, endpoint.policy, endpoint.title),
                 ssl_certfile=options.tls_cert,
                 ssl_keyfile=options.tls_key,
-                http=cast(type[asyncio.Protocol], partial(Connection, idle=IdleConnections())),
+                http=cast(type[asyncio.Protocol], partial(TimeLimitedConnection, idle=IdleConnections())),
                 log_config=None,
                 access_log=False,
                 proxy_headers=False,
@@ -163,8 +163,7 @@ def _freeze_gc() -> None:
 
 @contextmanager
 def _capture_stop_signals() -> Iterator[list[int]]:
-    """SIGTERM and SIGINT are only added to the list in the context. uvicorn raises them again once it has
-    stopped, but then there is still something to close."""
+    """Collect SIGTERM and SIGINT in a list, so that cleanup still runs when uvicorn re-raises them."""
     received: list[int] = []
     stops = (signal.SIGTERM, signal.SIGINT)
     before = {each: signal.signal(each, lambda number, _: received.append(number)) for each in stops}

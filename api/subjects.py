@@ -23,8 +23,10 @@ def parse_path_kind(text: str, *, namespaced: bool) -> Kind:
 
 
 def parse_subject(request: Request, text: str, field: str = "entity") -> str:
-    """The subject in `text`, the value of the parameter `field`, such as `PodGroup/default/trainer` for
-    `pg/trainer`. Raises BadRequest, and Forbidden unless the user sees its namespace, which can wait."""
+    """Expand a reference such as `pg/trainer` in the parameter `field` to `PodGroup/default/trainer`.
+
+    Raises BadRequest, and Forbidden unless the user sees its namespace. That check can block.
+    """
     word, _, key = text.partition("/")
     kind = kind_named(word)
     parts = key.split("/")
@@ -36,7 +38,7 @@ def parse_subject(request: Request, text: str, field: str = "entity") -> str:
     subject = f"{kind.name}/{'/'.join(parts)}"
     access, namespace = user_access_of(request), namespace_of(subject)
     if namespace is not None and not access.sees_all:
-        access.require(list_pods_right(namespace))
+        access.require_rights(list_pods_right(namespace))
     if kind.name in CROSS_NAMESPACE_KINDS:
-        access.require(list_pods_right())
+        access.require_rights(list_pods_right())
     return subject

@@ -33,9 +33,9 @@ Limit = Annotated[int, Query(ge=1, le=10_000, description="at most so many")]
 
 
 def parse_moment(cluster: Cluster, at: str, field: str = "at", *, may_precede: bool = False) -> Moment:
-    """The moment `at`, the value of the parameter `field`. Raises BadRequest, Expired for the future.
+    """Parse `at`, a time, age or log position, in the parameter `field`. Raises BadRequest or Expired.
 
-    Raises Expired for a time before the log begins, too, unless it `may_precede` it.
+    Expired is for the future, and for a time before the log begins unless it `may_precede` it.
     """
     try:
         return resolve_moment(cluster, at, may_precede=may_precede)
@@ -43,7 +43,9 @@ def parse_moment(cluster: Cluster, at: str, field: str = "at", *, may_precede: b
         raise bad_value_error(field, at, str(error)) from error
 
 
-def resolve_alias(field: str, text: str | None, other: str, other_text: str | None) -> tuple[str, str | None]:
+def pick_aliased_parameter(
+    field: str, text: str | None, other: str, other_text: str | None
+) -> tuple[str, str | None]:
     """The name and the value of a parameter that has two names. Raises BadRequest if both are given."""
     if other_text is None:
         return field, text
@@ -52,10 +54,9 @@ def resolve_alias(field: str, text: str | None, other: str, other_text: str | No
     return other, other_text
 
 
-def parse_bound(
+def parse_optional_moment(
     cluster: Cluster, field: str, text: str | None, *, may_precede: bool = False
 ) -> Moment | None:
-    """Parse an end of a period with `parse_moment`; None if it is left out."""
     return None if text is None else parse_moment(cluster, text, field, may_precede=may_precede)
 
 
@@ -88,7 +89,7 @@ def state_as_of(cluster: Cluster, at: str | None) -> Iterator[tuple[State, int]]
         yield cluster.state, cluster.clock.now()
 
 
-def detached_state(cluster: Cluster, at: str | None) -> tuple[State, int]:
+def copy_of_state_as_of(cluster: Cluster, at: str | None) -> tuple[State, int]:
     """Return a private copy of what `state_as_of` gives, for slow work that must not block the scheduler."""
     with state_as_of(cluster, at) as (state, now):
         return state.fork(share_pods=False) if at is None else state, now

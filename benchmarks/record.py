@@ -153,7 +153,7 @@ class RecorderRun:
         return peak_mib(self._process.pid)
 
     def log_bytes(self) -> int:
-        with self.log.store.reading() as connection:
+        with self.log.store.read_transaction() as connection:
             return int(connection.execute(_LOG_BYTES).scalar_one())
 
     def _is_idle(self) -> bool:

@@ -23,7 +23,7 @@ from ganger.domain.log.envelope import Draft, canonical_json
 from ganger.store.append import EventBatch, PendingAppends
 from ganger.store.engine import Store, open_store, upgrade_store
 from ganger.store.log import EventLog
-from ganger.store.rows import Rows, StreamRow
+from ganger.store.rows import RowsToWrite, StreamRow
 from ganger.testing.manifests import Manifest, pod
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
@@ -58,17 +58,17 @@ def _insert(folder: Path) -> Row:
         "INSERT INTO streams (name, position, hash, at_us, objects, lease_epoch)"
         " VALUES ('s', 0, x'', 0, 0, 0)"
     )
-    with store.writing() as connection:
+    with store.write_transaction() as connection:
         stream = store.backend.lock_stream(connection, "s")
     plans = _planned(stream, (RUNS + 1) * BATCHES)
     for_us, for_them = iter(plans), iter(plans)
 
     def ours() -> None:
         for rows in itertools.islice(for_us, BATCHES):
-            with store.writing() as connection:
+            with store.write_transaction() as connection:
                 head = store.backend.lock_stream(connection, "s")
                 assert head.position == rows.before.position
-                store.backend.write(connection, rows)
+                store.backend.write_rows(connection, rows)
 
     def reference() -> None:
         for rows in itertools.islice(for_them, BATCHES):
@@ -80,14 +80,14 @@ def _insert(folder: Path) -> Row:
     return Row("P1", f"SQLite, batches of {BATCH:,}: insert and head check", "raw sqlite3", ratio, AS_FAST)
 
 
-def _planned(stream: StreamRow, batches: int) -> list[Rows]:
+def _planned(stream: StreamRow, batches: int) -> list[RowsToWrite]:
     """The rows of so many batches, one after the other."""
-    plans: list[Rows] = []
+    plans: list[RowsToWrite] = []
     known: dict[str, int] = {}
     for drafts in _batches(batches):
         unwritten = PendingAppends("s", stream, known, _EmptyHistory())
         unwritten.append(EventBatch(drafts=drafts, at=1))
-        plans.append(unwritten.rows())
+        plans.append(unwritten.to_rows())
         known.update(unwritten.new_ids)
         stream = unwritten.head
     return plans
@@ -103,7 +103,7 @@ class _EmptyHistory:
         raise NotImplementedError
 
 
-def _raw_insert(raw: sqlite3.Connection, rows: Rows) -> None:
+def _raw_insert(raw: sqlite3.Connection, rows: RowsToWrite) -> None:
     raw.execute("BEGIN IMMEDIATE")
     (position,) = raw.execute("SELECT position FROM streams WHERE name = 's'").fetchone()
     assert position == rows.before.position

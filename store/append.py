@@ -11,7 +11,15 @@ from ganger.domain.log.envelope import Draft, encode_line, is_utf8_encodable
 from ganger.domain.log.hash_chain import chained_hash
 from ganger.store.chain import LogHead, StoredEvent
 from ganger.store.errors import CommitConflict, IdempotencyMismatch, StaleEpoch
-from ganger.store.rows import EventRow, KeyRow, KeyUse, ObjectRow, Rows, StreamRow, SubjectRow
+from ganger.store.rows import (
+    EventRow,
+    IdempotentAppend,
+    KeyRow,
+    ObjectRow,
+    RowsToWrite,
+    StreamRow,
+    SubjectRow,
+)
 
 Guard = Callable[[Sequence[StoredEvent]], bool]
 """A test of whether a decision is still valid after the events appended since its snapshot."""
@@ -49,7 +57,7 @@ class EventBatch(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Appended(NamedTuple):
-    """The positions of a batch. An empty batch has `last = first - 1`. `head_hash` is the hash of `last`.
+    """The result of an append: the batch's positions (`last = first - 1` if empty) and last hash.
 
     `replayed`: nothing was appended now; this is the result of an earlier append with the same key.
     """
@@ -61,15 +69,13 @@ class Appended(NamedTuple):
 
 
 class StreamHistory(Protocol):
-    """Events and keys that are already stored, as far as an append needs them."""
+    """Read access to a stream's stored events and idempotency keys, which an append checks."""
 
-    def find_idempotency_key(self, key: str) -> KeyUse | None:
+    def find_idempotency_key(self, key: str) -> IdempotentAppend | None:
         """The batch that was appended with `key`, None if there is none."""
         ...
 
-    def events_after(self, after: int) -> Sequence[StoredEvent]:
-        """Return the events after position `after`."""
-        ...
+    def events_after(self, after: int) -> Sequence[StoredEvent]: ...
 
 
 class PendingRows:
@@ -93,9 +99,8 @@ class PendingRows:
     def __len__(self) -> int:
         return len(self._events)
 
-    def rows(self) -> Rows:
-        """All rows added so far."""
-        return Rows(
+    def to_rows(self) -> RowsToWrite:
+        return RowsToWrite(
             self.stream,
             self._before,
             self.head,
@@ -106,15 +111,14 @@ class PendingRows:
         )
 
     def add_stored_event(self, event: StoredEvent, subjects: Sequence[str]) -> None:
-        """Add an event that was stored elsewhere, without a change. The caller has checked that it is the
-        next one."""
+        """Add an imported event unchanged. The caller has checked that it is the next one."""
         objects = self._index_subjects(event.position, subjects, self.head.objects)
         self._events.append((self.head.id, *event))
         self.head = self.head.with_head(
             position=event.position, chain_hash=event.hash, at_us=event.at, objects=objects
         )
 
-    def start_after(self, head: LogHead) -> None:
+    def move_head_to(self, head: LogHead) -> None:
         self.head = self.head.with_head(
             position=head.position, chain_hash=head.hash, at_us=head.at, objects=self.head.objects
         )
@@ -174,10 +178,10 @@ class PendingAppends(PendingRows):
                     self.stream, snapshot_position=batch.snapshot_position, head=head.position
                 )
 
-    def _find_idempotency_key(self, key: str) -> KeyUse | None:
+    def _find_idempotency_key(self, key: str) -> IdempotentAppend | None:
         for _, used, first, last, digest in self._keys:
             if used == key:
-                return KeyUse(first, last, digest, self._event_at(last).hash)
+                return IdempotentAppend(first, last, digest, self._event_at(last).hash)
         return self._past.find_idempotency_key(key)
 
     def _events_after(self, after: int) -> Sequence[StoredEvent]:

@@ -10,24 +10,24 @@ import msgspec
 from sqlalchemy import Connection, insert, select
 
 from ganger.domain.errors import CorruptLog
-from ganger.store.beginnings import Start
+from ganger.store.beginnings import LogStart
 from ganger.store.chain import LogHead
 from ganger.store.tables import beginnings, origins, streams
 
 _WITH_STREAMS = beginnings.join(streams, streams.c.id == beginnings.c.stream_id)
 
 
-def read_start(connection: Connection, stream: str) -> tuple[Start, bytes] | None:
-    """Return the Start of `stream` and its start hash; None if it begins at position 1."""
+def read_log_start(connection: Connection, stream: str) -> tuple[LogStart, bytes] | None:
+    """Return the position, State and hash at which `stream` starts; None if it starts at position 1."""
     query = select(beginnings).select_from(_WITH_STREAMS).where(streams.c.name == stream)
     row = connection.execute(query).one_or_none()
     if row is None:
         return None
-    return Start(LogHead(row.position, row.chain_hash, row.at_us), row.line), row.start_hash
+    return LogStart(LogHead(row.position, row.chain_hash, row.at_us), row.line), row.start_hash
 
 
-def read_checksums(connection: Connection, stream: str) -> dict[int, int] | None:
-    """The checksums of the carried events by position; None unless `stream` was pruned in this store.
+def read_carried_event_checksums(connection: Connection, stream: str) -> dict[int, int] | None:
+    """Return the checksums of the old events that pruning retained, by position; None if never pruned.
 
     Other events before its beginning are about to be deleted. Raises CorruptLog.
     """
@@ -39,14 +39,14 @@ def read_checksums(connection: Connection, stream: str) -> dict[int, int] | None
         raise CorruptLog(f"the list of carried events cannot be read: {error}") from error
 
 
-def write_start(
+def write_log_start(
     connection: Connection,
     stream_id: int,
-    start: Start,
+    start: LogStart,
     start_hash: bytes,
     checksums: Mapping[int, int] | None = None,
 ) -> None:
-    """Write where a stream begins. Its carried events are written like others, or have `checksums`."""
+    """Insert the row that records where a stream starts. `checksums` list the retained old events."""
     connection.execute(
         insert(beginnings).values(
             stream_id=stream_id,
@@ -60,15 +60,15 @@ def write_start(
     )
 
 
-class Origin(NamedTuple):
-    """The last common event: its `position` in the stream `parent`, and its `hash` there."""
+class ForkOrigin(NamedTuple):
+    """The point at which a fork left the stream `parent`: their last common event."""
 
     parent: str
     position: int
     hash: bytes
 
 
-def read_fork_origin(connection: Connection, stream: str) -> Origin | None:
+def read_fork_origin(connection: Connection, stream: str) -> ForkOrigin | None:
     """The origin of `stream`; None if it is not a fork."""
     query = (
         select(origins.c.parent, origins.c.position, origins.c.hash)
@@ -76,8 +76,8 @@ def read_fork_origin(connection: Connection, stream: str) -> Origin | None:
         .where(streams.c.name == stream)
     )
     row = connection.execute(query).one_or_none()
-    return None if row is None else Origin._make(row)
+    return None if row is None else ForkOrigin._make(row)
 
 
-def write_fork_origin(connection: Connection, stream_id: int, origin: Origin) -> None:
+def write_fork_origin(connection: Connection, stream_id: int, origin: ForkOrigin) -> None:
     connection.execute(insert(origins).values(stream_id=stream_id, **origin._asdict()))

@@ -32,26 +32,23 @@ class StateLine(msgspec.Struct, frozen=True, kw_only=True):
     state: bytes
 
     @property
-    def line(self) -> bytes:
-        """The canonical line."""
+    def canonical_line(self) -> bytes:
         return canonical_json(self)
 
 
-class Start(msgspec.Struct, frozen=True):
-    """The State at which a log begins: `head` is the last event before the window, `line` the canonical
-    StateLine."""
+class LogStart(msgspec.Struct, frozen=True):
+    """The start of a pruned or partial log: the last omitted event, and the encoded State after it."""
 
     head: LogHead
     line: bytes
 
     @property
     def state(self) -> StateLine:
-        """The decoded `line`."""
         return parse_state_line(self.line)
 
 
-class Beginning(Start, frozen=True):
-    """A Start with the lines of the older events that are carried, in the order of the log."""
+class LogStartWithEvents(LogStart, frozen=True):
+    """The start of a partial log, with the older events to which its State refers, in log order."""
 
     carried: Sequence[bytes] = ()
 
@@ -64,7 +61,7 @@ class Beginning(Start, frozen=True):
 
     @property
     def start_hash(self) -> bytes:
-        """The hash over the whole beginning."""
+        """The last hash of the chain over the State and the retained older events."""
         *_, (_, digest) = self.lines_with_hashes()
         return digest
 
@@ -80,6 +77,6 @@ def parse_state_line(line: bytes) -> StateLine:
     return state
 
 
-def checksum_of(event: StoredEvent) -> int:
-    """Return a CRC that shows which carried event is damaged. The start hash shows whether any is."""
+def event_checksum(event: StoredEvent) -> int:
+    """Return the event's CRC32, by which a damaged event that pruning retained is identified."""
     return zlib.crc32(event.line + event.hash)

@@ -13,8 +13,15 @@ from ganger.domain.errors import PositionConflict
 from ganger.store.append import EventBatch, PendingAppends
 from ganger.store.chain import LogHead, StoredEvent
 from ganger.store.errors import StoreError
-from ganger.store.log import AppendOutcome, CatchUp, EventLog, ExtraWrite, OutcomeCheck, try_append
-from ganger.store.rows import KeyUse, StreamRow
+from ganger.store.log import (
+    AppendOutcome,
+    CatchUp,
+    EventLog,
+    ExtraWrite,
+    OutcomeCheck,
+    append_or_return_error,
+)
+from ganger.store.rows import IdempotentAppend, StreamRow
 from ganger.store.snapshots import LoadedSnapshot, Snapshot, Snapshots
 
 _time = attrgetter("at")
@@ -29,7 +36,7 @@ class Branch(EventLog):
     def __init__(self, trunk: EventLog, position: int) -> None:
         super().__init__(trunk.store, trunk.stream)
         self.trunk = trunk
-        self.base = _head_at(trunk, position)
+        self.base = _log_head_at_position(trunk, position)
         self._row = StreamRow(id=0, position=position, hash=self.base.hash, at_us=self.base.at)
         self._own: list[StoredEvent] = []
         self._ids: dict[str, int] = {}
@@ -52,17 +59,17 @@ class Branch(EventLog):
         catch_up: CatchUp | None = None,
         alongside: ExtraWrite | None = None,
     ) -> list[AppendOutcome]:
-        """As `EventLog.append_all`; nothing is durable."""
+        """Append the batches in memory only, with the checks of `EventLog.append_all`."""
         assert alongside is None, "a branch has no transaction"
         if expected is not None and expected != self._row.position:
             if catch_up is None:
                 raise PositionConflict(self.stream, expected=expected, head=self._row.position)
             batches = catch_up()
         unwritten = PendingAppends(self.stream, self._row, self._ids, self)
-        outcomes = [try_append(unwritten, batch) for batch in batches]
+        outcomes = [append_or_return_error(unwritten, batch) for batch in batches]
         if check is not None:
             check(outcomes)
-        rows = unwritten.rows()
+        rows = unwritten.to_rows()
         self._own += (StoredEvent(*event[1:]) for event in rows.events)
         self._ids.update(unwritten.new_ids)
         for _, object_id, position in rows.subjects:
@@ -71,17 +78,15 @@ class Branch(EventLog):
         return outcomes
 
     def read(self, after: int = 0, until: int | None = None) -> Iterator[StoredEvent]:
-        """As `EventLog.read`."""
         own = self._branch_events_between(after, until)
         if after >= self.base.position:
             return iter(own)
-        return chain(self.trunk.read(after, self._clamp_to_trunk(until)), own)
+        return chain(self.trunk.read(after, self._clamp_to_branch_point(until)), own)
 
-    def read_positions(self, positions: Sequence[int]) -> list[StoredEvent]:
-        """As `EventLog.read_positions`."""
+    def events_at_positions(self, positions: Sequence[int]) -> list[StoredEvent]:
         base = self.base.position
         older = [position for position in positions if position <= base]
-        found = self.trunk.read_positions(older) if older else []
+        found = self.trunk.events_at_positions(older) if older else []
         newer = sorted({position for position in positions if base < position <= self._row.position})
         return found + [self._event_at(position) for position in newer]
 
@@ -94,13 +99,16 @@ class Branch(EventLog):
         limit: int | None = None,
         newest_first: bool = False,
     ) -> Iterator[StoredEvent]:
-        """As `EventLog.history`."""
         positions = self._positions.get(self._ids.get(subject, 0), [])
         low = bisect_right(positions, after)
         high = len(positions) if until is None else bisect_right(positions, until)
         own = [self._event_at(position) for position in positions[low:high]]
         older = self.trunk.history(
-            subject, after=after, until=self._clamp_to_trunk(until), limit=limit, newest_first=newest_first
+            subject,
+            after=after,
+            until=self._clamp_to_branch_point(until),
+            limit=limit,
+            newest_first=newest_first,
         )
         return self._concat_events(older, own, limit, newest_first=newest_first)
 
@@ -113,10 +121,13 @@ class Branch(EventLog):
         limit: int | None = None,
         newest_first: bool = False,
     ) -> Iterator[StoredEvent]:
-        """As `EventLog.events_of_type`."""
         own = [event for event in self._branch_events_between(after, until) if event.type == type]
         older = self.trunk.events_of_type(
-            type, after=after, until=self._clamp_to_trunk(until), limit=limit, newest_first=newest_first
+            type,
+            after=after,
+            until=self._clamp_to_branch_point(until),
+            limit=limit,
+            newest_first=newest_first,
         )
         return self._concat_events(older, own, limit, newest_first=newest_first)
 
@@ -125,19 +136,18 @@ class Branch(EventLog):
         return LogHead(self._row.position, self._row.hash, self._row.at_us)
 
     def position_at(self, at: int) -> int:
-        """As `EventLog.position_at`."""
         own = bisect_right(self._own, at, key=_time)
         base = self.base.position
         return base + own if own or at >= self.base.at else min(base, self.trunk.position_at(at))
 
-    def find_idempotency_key(self, key: str) -> KeyUse | None:
-        """Always None: keys of the other log do not count here."""
+    def find_idempotency_key(self, key: str) -> IdempotentAppend | None:
+        """Return None: the idempotency keys of the trunk do not apply to a branch."""
         return None
 
     def events_after(self, after: int) -> Sequence[StoredEvent]:
         return list(self.read(after))
 
-    def _clamp_to_trunk(self, until: int | None) -> int:
+    def _clamp_to_branch_point(self, until: int | None) -> int:
         base = self.base.position
         return base if until is None else min(until, base)
 
@@ -167,16 +177,15 @@ class BranchSnapshots(Snapshots):
         self._first = Snapshot(branch.base.position, branch.base.hash, body)
 
     def save(self, position: int, chain_hash: bytes, body: bytes) -> None:
-        """Do nothing: a branch is short."""
+        """Store no snapshot, since a branch is short enough to replay."""
 
     def load(self, at_or_before: int | None = None) -> LoadedSnapshot:
-        """The newest snapshot, not after `at_or_before`."""
         if at_or_before is None or at_or_before >= self._first.position:
             return LoadedSnapshot(self._first)
         return super().load(at_or_before)
 
 
-def _head_at(trunk: EventLog, position: int) -> LogHead:
+def _log_head_at_position(trunk: EventLog, position: int) -> LogHead:
     before_first = trunk.head_before_start()
     if position == before_first.position:
         return before_first

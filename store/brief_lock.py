@@ -12,7 +12,7 @@ from ganger.store.log import EventLog
 @contextmanager
 def lock_stream_briefly(log: EventLog) -> Iterator[Connection]:
     """Lock the stream for one transaction, then pause as long: SQLite has no queue for processes."""
-    with log.store.writing() as connection:
+    with log.store.write_transaction() as connection:
         log.store.backend.lock_stream(connection, log.stream)
         since = time.monotonic()
         yield connection

@@ -27,13 +27,13 @@ def stream_summaries(store: Store) -> list[StreamSummary]:
         .where(streams.c.position > 0)
         .order_by(streams.c.name)
     )
-    with store.reading() as connection:
+    with store.read_transaction() as connection:
         return [StreamSummary._make(row) for row in connection.execute(query)]
 
 
 def stream_names(store: Store) -> list[str]:
     """Return the sorted names of the streams that have events."""
-    with store.reading() as connection:
+    with store.read_transaction() as connection:
         found = connection.execute(
             select(streams.c.name).where(streams.c.position > 0).order_by(streams.c.name)
         )

@@ -59,7 +59,7 @@ class ChainChecker:
         return envelope
 
     def check_line(self, line: bytes, digest: bytes) -> Envelope:
-        """Check an event of which only the line and its hash are stored."""
+        """Check the hash and order of the next event, given as a bare line; return its envelope."""
         position = self._position + 1
         if chained_hash(self._hash, line) != digest:
             raise CorruptLog("the hash does not match the line and the hash before it", position=position)

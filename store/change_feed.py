@@ -25,7 +25,7 @@ class ChangeConnection(Protocol):
     """A connection that reports the appends of all processes. After an error it must be replaced."""
 
     def wait(self, woken: socket.socket) -> Positions:
-        """Wait until streams may have grown, and return them, or until `woken` can be read, or for a while.
+        """Block until an append, a wake-up through `woken` or a timeout; return streams and positions.
 
         The first call returns every stream at once.
         """
@@ -38,7 +38,7 @@ class ChangeFeed:
     """Calls subscribers when a stream has grown, from a thread that starts with the first subscriber.
 
     `listen` opens the connection, again after each failure. Without a connection, `ask` reads the positions
-    of all streams. `failure` is the error if neither works, else None.
+    of all streams. `current_error` is the error if neither works, else None.
     """
 
     def __init__(self, listen: Callable[[], ChangeConnection], ask: Callable[[], Positions]) -> None:
@@ -55,7 +55,8 @@ class ChangeFeed:
     def subscribe(self, callback: Callable[[str, int], None]) -> Callable[[], None]:
         """Call `callback(stream, position)` when a stream has grown, until the returned function is called.
 
-        `callback` must not block. It is also called for earlier growth that `position` does not show yet.
+        `callback` must not block. It is also called for earlier growth that `last_reported_position` does not
+        show yet.
         """
         key = object()
         with self._lock:
@@ -67,12 +68,12 @@ class ChangeFeed:
                 thread.start()
         return lambda: self._unsubscribe(key)
 
-    def position(self, stream: str) -> int:
-        """The newest position of `stream` that was reported, 0 if there is none."""
+    def last_reported_position(self, stream: str) -> int:
+        """Return 0 if nothing was reported for `stream`."""
         return self._positions.get(stream, 0)
 
     def announce_append(self, stream: str, position: int) -> None:
-        """Report at once what this process has appended."""
+        """Notify subscribers of an append by this process, without waiting for the database."""
         with self._lock:
             if self._running is not None:
                 self._announced.append((stream, position))
@@ -114,7 +115,7 @@ class ChangeFeed:
                     with closing(self._listen()) as connection:
                         while not self._closed:
                             self._notify_subscribers(connection.wait(woken))
-                            self._notify_subscribers(self._pop_announcements(woken))
+                            self._notify_subscribers(self._pop_local_appends(woken))
                             self.failure, retry_s = None, _RETRY_S[0]
                 except Exception as error:  # noqa: BLE001 — after any error, connect again
                     if retry_s == _RETRY_S[0]:
@@ -133,9 +134,9 @@ class ChangeFeed:
         end = time.monotonic() + pause_s
         while not self._closed and (left := end - time.monotonic()) > 0:
             if wait_until_readable([woken], left):
-                self._notify_subscribers(self._pop_announcements(woken))
+                self._notify_subscribers(self._pop_local_appends(woken))
 
-    def _pop_announcements(self, woken: socket.socket) -> Positions:
+    def _pop_local_appends(self, woken: socket.socket) -> Positions:
         with self._lock:
             announced, self._announced = self._announced, []
             if announced:
@@ -144,7 +145,7 @@ class ChangeFeed:
 
     def _notify_subscribers(self, positions: Positions) -> None:
         for stream, position in positions:
-            if position <= self.position(stream):
+            if position <= self.last_reported_position(stream):
                 continue
             with self._lock:
                 self._positions[stream] = position

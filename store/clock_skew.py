@@ -23,15 +23,14 @@ log = logging.getLogger("ganger.store")
 
 
 class ClockSkew:
-    """Compares clocks for one store. `ask` returns the database's time; None if it uses this machine's
-    clock."""
+    """Detects that this machine's clock differs from the database's, which `ask` reads (None: same)."""
 
     def __init__(self, ask: Now | None) -> None:
         self._ask = ask
         self._compared: tuple[int, int] | None = None
         self._skew = 0
         self.tells_jumps = ask is None
-        """Whether `check` warns of a large jump, since there is no other clock to compare with."""
+        """Whether `raise_if_skewed` warns of a large jump, since there is no other clock to compare with."""
 
     def measure_skew(self, wall: Now) -> int:
         """Return by how many microseconds `wall` is ahead of the database; negative: behind it.
@@ -44,7 +43,7 @@ class ClockSkew:
         before, there, after = wall(), self._ask(), wall()
         return 0 if before <= there <= after else (before + after) // 2 - there
 
-    def check(self, wall: Now, steady: Now) -> None:
+    def raise_if_skewed(self, wall: Now, steady: Now) -> None:
         """Raise ClockWrong if `wall` is more than a minute off. `steady` is a clock that is never changed.
 
         The database is asked once a minute, and when `wall` was changed.
@@ -70,6 +69,5 @@ class ClockSkew:
 
 
 def describe_clock_skew(other: str, skew_us: int) -> str:
-    """Describe how far this machine's clock is ahead of, or behind, the clock of `other`."""
     direction = "ahead of" if skew_us > 0 else "behind"
     return f"this machine's clock is {format_duration(abs(skew_us) + SECOND // 2)} {direction} the {other}'s"

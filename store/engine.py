@@ -22,7 +22,7 @@ from ganger.store.databases.sqlite import SQLite, initialize_file, is_write_prot
 from ganger.store.disks import is_disk_full
 from ganger.store.errors import SchemaOutdated, StoreError, StoreMissing, StoreReadOnly, StoreUnavailable
 from ganger.store.location import parse_location, sqlite_path
-from ganger.store.rows import Rows
+from ganger.store.rows import RowsToWrite
 from ganger.store.schema_revision import emulate_current_schema
 from ganger.store.stream_reader import StreamReader
 
@@ -58,21 +58,21 @@ class Store:
         return self.backend.engine
 
     @contextmanager
-    def reading(self) -> Iterator[Connection]:
+    def read_transaction(self) -> Iterator[Connection]:
         """A transaction that reads one state of the store. Raises StoreError."""
         transaction = self.backend.reader.begin() if self._frozen is None else nullcontext(self._frozen)
         with self.translate_errors(), transaction as connection:
-            if self.older_revision and self.older_revision != schema_revision.stored_revision(connection):
+            if self.older_revision and self.older_revision != schema_revision.read_version_table(connection):
                 raise StoreError(f"the store {self.where} was upgraded while it was read: start ganger again")
             yield connection
 
     @contextmanager
-    def frozen_view(self) -> Iterator["Store"]:
+    def consistent_view(self) -> Iterator["Store"]:
         """Yield a view for one thread whose reads share one transaction, so a prune cannot affect them.
 
         Writers do not wait for it. But the database cannot reuse the space of deleted rows until it ends.
         """
-        with self.reading() as connection:
+        with self.read_transaction() as connection:
             if connection.dialect.name == "postgresql":  # the reader may wait for a slow pipe
                 connection.exec_driver_sql("SET LOCAL idle_in_transaction_session_timeout = '1h'")
             view = copy(self)
@@ -80,7 +80,7 @@ class Store:
             yield view
 
     @contextmanager
-    def writing(self) -> Iterator[Connection]:
+    def write_transaction(self) -> Iterator[Connection]:
         """A transaction that writes: committed at the end, rolled back on any error. Raises StoreError."""
         self._check_writable()
         with self.translate_errors(), self.backend.write_transaction() as connection:
@@ -90,11 +90,11 @@ class Store:
         """Return the SQL reader for an EventLog, which thus need not import SQLAlchemy itself."""
         return StreamReader(stream)
 
-    def write_unlocked(self, rows: Rows) -> bool:
-        """As `Backend.write_unlocked`. Raises StoreError."""
+    def write_if_head_unchanged(self, rows: RowsToWrite) -> bool:
+        """Write `rows` without a lock; False if the head has moved. Raises StoreError."""
         self._check_writable()
         with self.translate_errors():
-            return self.backend.write_unlocked(rows)
+            return self.backend.write_if_head_unchanged(rows)
 
     @contextmanager
     def translate_errors(self) -> Iterator[None]:
@@ -108,7 +108,7 @@ class Store:
         except (DBAPIError, self.engine.dialect.loaded_dbapi.Error) as error:
             raise self.backend.translate_error(error, self.where) from error
 
-    def create_if_removed(self) -> None:
+    def recreate_file_if_removed(self) -> None:
         """Create the SQLite file again if it is gone, and was to be created at first. Raises StoreError."""
         file = self.backend.file if isinstance(self.backend, SQLite) else None
         if self._creates and file is not None and file.current_inode() is None:
@@ -125,11 +125,11 @@ class Store:
             raise StoreReadOnly(f"the store {self.where} was opened only for reading")
 
     def _database_time(self, query: str) -> int:
-        with self.reading() as connection:
+        with self.read_transaction() as connection:
             return int(connection.exec_driver_sql(query).scalar_one())
 
     def _stream_positions(self) -> Positions:
-        with self.reading() as connection:
+        with self.read_transaction() as connection:
             return [(name, position) for name, position in connection.exec_driver_sql(HEADS_SQL)]
 
 
@@ -163,19 +163,19 @@ def open_store(
 def upgrade_store(location: str) -> SchemaVersions:
     """Upgrade the tables at `location` and return the versions from before. Raises StoreError."""
     with closing(Store(location, create=True)) as store:
-        found = _read_schema_revision(store)
-        if found != schema_revision.REVISION:
-            _upgrade_schema(store, fresh=found is None)
-    return SchemaVersions(found, schema_revision.REVISION)
+        revision = _read_schema_revision(store)
+        if revision != schema_revision.REVISION:
+            _upgrade_schema(store, fresh=revision is None)
+    return SchemaVersions(revision, schema_revision.REVISION)
 
 
 def schema_versions(location: str) -> SchemaVersions:
-    """The revision of the store at `location`, which is not changed. Raises StoreError."""
+    """Return the store's schema revision and the required one, without upgrading. Raises StoreError."""
     with closing(Store(location, create=False, read_only=True)) as store:
         return SchemaVersions(_read_schema_revision(store), schema_revision.REVISION)
 
 
-def can_write_caches(location: str) -> bool:
+def is_current_and_writable(location: str) -> bool:
     """Whether a reader may open the store for writing: it is current, not read-only, and on no full disk.
 
     Raises StoreError.
@@ -213,7 +213,7 @@ def _ensure_schema(store: Store, *, create: bool) -> None:
         return
     if store.read_only and revision is not None:
         schema_revision.require_known_revision(revision, store.where)
-        with store.reading() as connection:
+        with store.read_transaction() as connection:
             emulate_current_schema(store.backend.reader, connection)
         store.older_revision = revision
         return
@@ -231,7 +231,7 @@ def _ensure_schema(store: Store, *, create: bool) -> None:
 
 
 def _read_schema_revision(store: Store) -> str | None:
-    with store.reading() as connection:
+    with store.read_transaction() as connection:
         return schema_revision.current_revision(connection, store.where)
 
 
@@ -239,5 +239,5 @@ def _upgrade_schema(store: Store, *, fresh: bool) -> None:
     if fresh and store.url.get_backend_name() == "sqlite":
         with store.translate_errors():
             initialize_file(store.engine)
-    with store.writing() as connection:
+    with store.write_transaction() as connection:
         schema_revision.upgrade(connection, store.where)

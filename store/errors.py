@@ -48,7 +48,7 @@ class ConnectionLost(StoreUnavailable):
 
 
 class StoreWentBack(StoreError):
-    """The store lacks commits that this process has seen. What the process has computed from them is void."""
+    """The store has lost commits that this process has seen, so results derived from them are void."""
 
 
 class StoreRemoved(StoreWentBack):

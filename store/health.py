@@ -35,7 +35,7 @@ class HealthChecker:
         self._thread.start()
 
     @property
-    def failure(self) -> Exception | None:
+    def current_error(self) -> Exception | None:
         """The current error, None if there is none. Never waits for the store."""
         silent = self._steady() - self._checked
         if self._found is None and silent > CHECK_TIMEOUT_S:
@@ -43,13 +43,13 @@ class HealthChecker:
         return self._found
 
     def close(self) -> None:
-        """End after the running check."""
+        """Stop the thread, after its current check."""
         self._closed.set()
         self._thread.join()
 
     def _check_loop(self) -> None:
         while True:
-            before, self._found = self._found, self._check_once()
+            before, self._found = self._found, self._run_check_and_catch_error()
             self._checked = self._steady()
             if self._found is not None and before is None:
                 log.error("the store cannot be used: %s", self._found)
@@ -58,7 +58,7 @@ class HealthChecker:
             if self._closed.wait(CHECK_INTERVAL_S):
                 return
 
-    def _check_once(self) -> Exception | None:
+    def _run_check_and_catch_error(self) -> Exception | None:
         try:
             self._check()
         except Exception as error:  # noqa: BLE001 — after any error, the store cannot be used
@@ -67,12 +67,11 @@ class HealthChecker:
 
 
 def check_readable(store: Store) -> None:
-    """Raise StoreError if `store` cannot be read now."""
-    with store.reading() as connection:
+    with store.read_transaction() as connection:
         connection.execute(select(streams.c.id).where(streams.c.id == 0))
 
 
 def check_writable(store: Store) -> None:
     """Raise StoreError if `store` cannot be written now. Changes nothing."""
-    with store.writing() as connection:  # this changes no row, but needs the right to write
+    with store.write_transaction() as connection:  # this changes no row, but needs the right to write
         connection.execute(select(streams.c.id).where(streams.c.id == 0).with_for_update())

@@ -20,7 +20,7 @@ from ganger.store.errors import LeaseHeld, StaleEpoch
 from ganger.store.tables import recorder_pages, streams, workers
 
 UNSETTLED = 0
-"""Instead of a position: the stream is not settled."""
+"""The position that is stored for a stream that still has work left."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,20 +60,20 @@ _LEASE_STATUSES = select(
 ).join_from(streams, workers, workers.c.name == streams.c.lease_holder, isouter=True)
 
 
-def streams_with_pending_work(store: Store) -> list[LeaseStatus]:
-    """The streams with events after the position where they were last settled.
+def leases_of_streams_with_work(store: Store) -> list[LeaseStatus]:
+    """Return the lease status of each stream with events that a scheduler may still have to handle.
 
     Those of a recorder are left out: their lease is for the scheduler of the real cluster.
     """
     is_recorded = exists().where(recorder_pages.c.stream_id == streams.c.id)
     query = _LEASE_STATUSES.where(streams.c.position != streams.c.settled, ~is_recorded)
-    with store.reading() as connection:
+    with store.read_transaction() as connection:
         return [LeaseStatus(*row) for row in connection.execute(query)]
 
 
 def read_lease_status(store: Store, stream: str) -> LeaseStatus | None:
-    """Return None if there is no such stream."""
-    with store.reading() as connection:
+    """Return the epoch, holder and heartbeat of the stream's lease; None if there is no such stream."""
+    with store.read_transaction() as connection:
         row = connection.execute(_LEASE_STATUSES.where(streams.c.name == stream)).one_or_none()
     return None if row is None else LeaseStatus(*row)
 
@@ -83,7 +83,7 @@ def acquire(store: Store, stream: str, holder: str, *, abandoned: int | None = N
 
     `abandoned` is the epoch of a lease whose process is known to have ended.
     """
-    with store.writing() as connection:
+    with store.write_transaction() as connection:
         row = store.backend.lock_stream(connection, stream)
         other = _read_lease_holder(connection, stream)
         if other not in (None, holder) and row.lease_epoch != abandoned:
@@ -101,13 +101,13 @@ def acquire(store: Store, stream: str, holder: str, *, abandoned: int | None = N
 
 
 def write_heartbeat(store: Store, holder: str) -> None:
-    with store.writing() as connection:
+    with store.write_transaction() as connection:
         _upsert_heartbeat(connection, holder)
 
 
 def renew(store: Store, lease: Lease) -> None:
     """Write the heartbeat of the holder of `lease`. Raises StaleEpoch if it has lost the lease."""
-    with store.writing() as connection:
+    with store.write_transaction() as connection:
         current = store.backend.lock_stream(connection, lease.stream).lease_epoch
         if current != lease.epoch or _read_lease_holder(connection, lease.stream) != lease.holder:
             raise StaleEpoch(lease.stream, epoch=lease.epoch, current=current)
@@ -115,15 +115,14 @@ def renew(store: Store, lease: Lease) -> None:
 
 
 def release(store: Store, leases: Mapping[Lease, int]) -> None:
-    """Release leases of one process, so that others need not wait. A lease that was lost already is not
-    changed.
+    """Release the leases of one process, so that others need not wait. Lost leases are not changed.
 
     The value of each lease is the position up to which its stream is settled: no event up to there needs
     work, now or later. It is `UNSETTLED` if there is work left.
     """
     if not leases:
         return
-    with store.writing() as connection:
+    with store.write_transaction() as connection:
         connection.execute(
             _RELEASE_LEASE,
             [

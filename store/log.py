@@ -14,11 +14,11 @@ from typing import TYPE_CHECKING, Final, Self
 from ganger.domain.errors import CorruptLog, Expired, GangerError, PositionConflict
 from ganger.domain.log.envelope import Draft
 from ganger.store.append import Appended, EventBatch, Guard, PendingAppends
-from ganger.store.beginnings import Beginning, Start
+from ganger.store.beginnings import LogStart, LogStartWithEvents
 from ganger.store.chain import LogHead, StoredEvent
 from ganger.store.errors import ConnectionLost, StoreError, StoreRemoved, StoreWentBack
-from ganger.store.rows import KeyUse, StreamRow
-from ganger.store.seen_head import SeenHead
+from ganger.store.rows import IdempotentAppend, StreamRow
+from ganger.store.seen_head import RewindDetector
 
 if TYPE_CHECKING:
     from sqlalchemy import Connection
@@ -75,7 +75,7 @@ class EventLog:
 
     def _init_stream_state(self, stream: str) -> None:
         self.stream = stream
-        self.seen = SeenHead(stream)
+        self.seen = RewindDetector(stream)
         self._appending = threading.Lock()
         self._writing: _PendingWrite | None = None
         self._locked: tuple[int, Connection] | None = None  # see _read_with
@@ -88,24 +88,23 @@ class EventLog:
         return self.store.stream_reader(self.stream)
 
     @contextmanager
-    def frozen_view(self) -> Iterator[Self]:
-        """Yield this log as it is now, for a long read by one thread. See `Store.frozen_view`."""
-        seen = SeenHead(self.stream)  # of its own: the view does not get what other threads see later
+    def consistent_view(self) -> Iterator[Self]:
+        """Yield this log as it is now, for a long read by one thread. See `Store.consistent_view`."""
+        seen = RewindDetector(self.stream)  # of its own: the view does not get what other threads see later
         seen.head, seen.loss = self.seen.head, self.seen.loss
-        with self.store.frozen_view() as store:
+        with self.store.consistent_view() as store:
             view = copy(self)
             view.store, view.seen = store, seen
             yield view
 
     def is_fork(self) -> bool:
-        """Return whether the log branched off another one."""
-        with self.store.reading() as connection:
+        with self.store.read_transaction() as connection:
             return self._reader.is_fork(connection)
 
-    def recorded_until(self) -> int | None:
+    def last_recorder_commit_time(self) -> int | None:
         """When a recorder has last committed to the log, in microseconds; None if it has no recorder."""
-        with self.store.reading() as connection:
-            return self._reader.recorded_until(connection)
+        with self.store.read_transaction() as connection:
+            return self._reader.last_recorder_commit_time(connection)
 
     def append(
         self,
@@ -158,7 +157,7 @@ class EventLog:
         with self._appending:
             self._writing = None
             try:
-                outcomes = None if check or alongside else self._append_unlocked(batches, expected)
+                outcomes = None if check or alongside else self._try_append_without_lock(batches, expected)
                 if outcomes is None:
                     outcomes = self._append_locked(batches, expected, check, alongside, catch_up=catch_up)
             except ConnectionLost:
@@ -179,8 +178,8 @@ class EventLog:
         the log begins later.
         """
         seen = self.seen.head
-        with self._record_store_removal(), self._read_transaction() as connection:
-            base, head = self._reader.bounds(connection)
+        with self._translate_store_removal(), self._read_transaction() as connection:
+            base, head = self._reader.start_and_head(connection)
             self._check_not_rewound(connection, seen, head)
             after = after or base.position
             if after < base.position:
@@ -192,7 +191,7 @@ class EventLog:
             gap = _first_missing_position(page, after, stop)
             if gap is not None:
                 yield from page[: gap - after - 1]
-                if gap <= (begins := self.begins_after()):  # it was pruned during this read
+                if gap <= (begins := self.position_before_start()):  # it was pruned during this read
                     raise before_log_start_error(gap, begins)
                 raise CorruptLog("the event is missing", position=gap)
             yield from page
@@ -203,9 +202,9 @@ class EventLog:
 
     def get(self, position: int) -> StoredEvent | None:
         """The event at `position`, None if there is none."""
-        return next(iter(self.read_positions([min(position, MAX_POSITION)])), None)
+        return next(iter(self.events_at_positions([min(position, MAX_POSITION)])), None)
 
-    def read_positions(self, positions: Sequence[int]) -> list[StoredEvent]:
+    def events_at_positions(self, positions: Sequence[int]) -> list[StoredEvent]:
         """The events at those of `positions` that exist, in the order of the log."""
         wanted = sorted(set(positions))
         with self._read_transaction() as connection:
@@ -230,8 +229,10 @@ class EventLog:
         """
         yield from self._read_matching_events({"subject": subject}, after, until, limit, newest_first)
 
-    def histories(self, names: Sequence[str], *, until: int) -> Iterator[tuple[str, StoredEvent]]:
-        """The `history` of many different subjects in few queries: each event with its subject.
+    def events_with_their_subject(
+        self, names: Sequence[str], *, until: int
+    ) -> Iterator[tuple[str, StoredEvent]]:
+        """Yield the subject and event for all events about `names`, in few queries.
 
         The events of one subject are in order.
         """
@@ -239,7 +240,7 @@ class EventLog:
             about = self._subjects_by_position(names[first : first + PAGE], until)
             positions = sorted(about)
             for start in range(0, len(positions), PAGE):
-                for event in self.read_positions(positions[start : start + PAGE]):
+                for event in self.events_at_positions(positions[start : start + PAGE]):
                     yield from ((name, event) for name in about[event.position])
 
     def search_object_keys(
@@ -252,7 +253,7 @@ class EventLog:
         """
         yielded: set[str] = set()
         while True:
-            with self.store.reading() as connection:
+            with self.store.read_transaction() as connection:
                 keys = self._reader.search_object_keys(
                     connection, kind, part, limit=page, newest_first=newest_first
                 )
@@ -277,39 +278,44 @@ class EventLog:
         """
         yield from self._read_matching_events({"type": type}, after, until, limit, newest_first)
 
-    def begins_after(self) -> int:
+    def position_before_start(self) -> int:
         """The position before the first event: 0, unless the log is a window of a longer one."""
         return self.head_before_start().position
 
     def head_before_start(self) -> LogHead:
         """The event before the first one, whose hash the log continues. It moves when the log is pruned."""
         with self._read_transaction() as connection:
-            return self._reader.bounds(connection)[0]
+            return self._reader.start_and_head(connection)[0]
 
-    def read_start(self) -> Start | None:
-        """The State at the start of a window; None for a log from position 1."""
-        with self.store.reading() as connection:
+    def read_start(self) -> LogStart | None:
+        """Return the State at which a pruned or partial log starts; None for a log from position 1."""
+        with self.store.read_transaction() as connection:
             return self._reader.read_start(connection)
 
-    def carried_events(self) -> Iterator[StoredEvent]:
-        """The older events at the start of a window, in order."""
-        with self.store.reading() as connection:
-            base, listed = self._reader.bounds(connection)[0], self._reader.checksums(connection)
+    def retained_old_events(self) -> Iterator[StoredEvent]:
+        """Yield the events from before the log's start to which its start State refers, in order."""
+        with self.store.read_transaction() as connection:
+            base, listed = (
+                self._reader.start_and_head(connection)[0],
+                self._reader.retained_event_checksums(connection),
+            )
         stored = self._read_matching_events({}, 0, base.position, None, newest_first=False)
         return (event for event in stored if listed is None or event.position in listed)
 
-    def beginning(self) -> Beginning | None:
-        """The State and the older events at the start of a window; None for a log from position 1."""
-        with self.frozen_view() as now:
+    def read_start_with_events(self) -> LogStartWithEvents | None:
+        """Return a partial log's start State and retained old events; None for a log from position 1."""
+        with self.consistent_view() as now:
             start = now.read_start()
             if start is None:
                 return None
-            return Beginning(start.head, start.line, [event.line for event in now.carried_events()])
+            return LogStartWithEvents(
+                start.head, start.line, [event.line for event in now.retained_old_events()]
+            )
 
     def head(self) -> LogHead:
         """The newest event; position 0 if there is none."""
         seen = self.seen.head
-        with self._record_store_removal(), self.store.reading() as connection:
+        with self._translate_store_removal(), self.store.read_transaction() as connection:
             head = self._reader.head(connection)
             self._check_not_rewound(connection, seen, head)
             return head
@@ -317,8 +323,8 @@ class EventLog:
     def position_at(self, at: int) -> int:
         """The last position whose time is not after `at` (microseconds). If all events are later, the
         position before the first one: 0 in a whole log."""
-        with self.store.reading() as connection:
-            low, high = (each.position for each in self._reader.bounds(connection))
+        with self.store.read_transaction() as connection:
+            low, high = (each.position for each in self._reader.start_and_head(connection))
             while low < high:
                 middle = (low + high + 1) // 2
                 time = self._reader.time_at(connection, middle)
@@ -330,7 +336,7 @@ class EventLog:
                     high = middle - 1
             return low
 
-    def _append_unlocked(
+    def _try_append_without_lock(
         self, batches: Sequence[EventBatch], expected: int | None
     ) -> list[AppendOutcome] | None:
         """Append, assuming that the head has not moved; None, and nothing appended, if it may have moved."""
@@ -340,11 +346,11 @@ class EventLog:
             return None
         if sum(len(b.drafts) for b in batches) > self.store.backend.unlocked_limit:
             return None
-        pending, outcomes = self._prepare_rows(self._head, batches, self.store.reading)
+        pending, outcomes = self._prepare_rows_and_outcomes(self._head, batches, self.store.read_transaction)
         if not pending:
             return None
         self._writing = pending.head, outcomes
-        if not self.store.write_unlocked(pending.rows()):
+        if not self.store.write_if_head_unchanged(pending.to_rows()):
             return None
         self._cache_head_and_ids(pending)
         return outcomes
@@ -359,8 +365,8 @@ class EventLog:
         catch_up: CatchUp | None = None,
         lost: _PendingWrite | None = None,
     ) -> list[AppendOutcome]:
-        """Append while the stream is locked, unless the events that may have been `lost` are there."""
-        with self.store.writing() as connection:
+        """Append under the stream's lock. If the `lost` write did commit, return its outcomes instead."""
+        with self.store.write_transaction() as connection:
             head = self.store.backend.lock_stream(connection, self.stream)
             self._check_not_rewound(connection, self.seen.head, LogHead(head.position, head.hash, head.at_us))
             if lost is not None:
@@ -372,10 +378,12 @@ class EventLog:
                     raise PositionConflict(self.stream, expected=expected, head=head.position)
                 with self._reuse_connection(connection):
                     batches = catch_up()
-            pending, outcomes = self._prepare_rows(head, batches, lambda: nullcontext(connection))
+            pending, outcomes = self._prepare_rows_and_outcomes(
+                head, batches, lambda: nullcontext(connection)
+            )
             if pending:
                 self._writing = pending.head, outcomes
-                self.store.backend.write(connection, pending.rows())
+                self.store.backend.write_rows(connection, pending.to_rows())
             if check is not None:
                 check(outcomes)
             if alongside is not None:
@@ -390,7 +398,7 @@ class EventLog:
         check: OutcomeCheck | None,
         alongside: ExtraWrite | None,
     ) -> list[AppendOutcome]:
-        """Append the events of a lost connection, unless they are there.
+        """Retry an append whose connection was lost, unless it was committed.
 
         The stream can be locked once the lost transaction has ended, and the hash of its last event shows the
         result. If the server starts the lost statement later, it finds another head and writes nothing.
@@ -409,11 +417,11 @@ class EventLog:
             self.seen.check_not_rewound(seen, stored, partial(self._reader.hash_at, connection))
 
     @contextmanager
-    def _record_store_removal(self) -> Iterator[None]:
+    def _translate_store_removal(self) -> Iterator[None]:
         try:
             yield
         except StoreRemoved as error:
-            raise self.seen.record_loss(str(error)) from error
+            raise self.seen.record_rewind(str(error)) from error
 
     @contextmanager
     def _reuse_connection(self, connection: "Connection") -> Iterator[None]:
@@ -427,10 +435,10 @@ class EventLog:
     def _read_transaction(self) -> AbstractContextManager["Connection"]:
         locked = self._locked
         if locked is None or locked[0] != threading.get_ident():
-            return self.store.reading()
+            return self.store.read_transaction()
         return nullcontext(locked[1])
 
-    def _prepare_rows(
+    def _prepare_rows_and_outcomes(
         self, head: StreamRow, batches: Sequence[EventBatch], connect: "OpenConnection"
     ) -> tuple[PendingAppends, list[AppendOutcome]]:
         """The rows for `batches` after `head`, and the result of each batch if they are written."""
@@ -438,7 +446,7 @@ class EventLog:
         pending = PendingAppends(
             self.stream, head, self._known, _StoredHistory(self._reader, head.id, connect)
         )
-        return pending, [try_append(pending, batch) for batch in batches]
+        return pending, [append_or_return_error(pending, batch) for batch in batches]
 
     def _load_object_ids(
         self, head: StreamRow, batches: Sequence[EventBatch], connect: "OpenConnection"
@@ -452,13 +460,13 @@ class EventLog:
         unknown = sorted(named.difference(self._known))
         if unknown:
             with connect() as connection:
-                self._known.update(self.store.backend.object_ids(connection, head.id, unknown))
+                self._known.update(self.store.backend.object_ids_by_subject(connection, head.id, unknown))
 
     def _cache_head_and_ids(self, pending: PendingAppends) -> None:
-        """Call this after a commit, so that the next append need not read them."""
+        """Cache the head and the new object ids after a commit, so the next append need not read them."""
         self._head = pending.head
         self._known.update(pending.new_ids)
-        self.seen.advance(LogHead(pending.head.position, pending.head.hash, pending.head.at_us))
+        self.seen.advance_head(LogHead(pending.head.position, pending.head.hash, pending.head.at_us))
 
     def _read_page(self, connection: "Connection", after: int, until: int) -> list[StoredEvent]:
         """The next events after `after`, at most `PAGE`, none after `until`."""
@@ -469,9 +477,11 @@ class EventLog:
     def _subjects_by_position(self, names: Sequence[str], until: int) -> dict[int, list[str]]:
         about: dict[int, list[str]] = {}
         with self._read_transaction() as connection:
-            ids = self.store.backend.object_ids(connection, self._reader.stream_id(connection), names)
+            ids = self.store.backend.object_ids_by_subject(
+                connection, self._reader.stream_id(connection), names
+            )
             named = {object_id: name for name, object_id in ids.items()}
-            for position, object_id in self._reader.event_positions_of(connection, named, until):
+            for position, object_id in self._reader.positions_and_object_ids(connection, named, until):
                 about.setdefault(position, []).append(named[object_id])
         return about
 
@@ -483,7 +493,7 @@ class EventLog:
         left = limit
         while left is None or left > 0:
             size = HISTORY_PAGE if left is None else min(HISTORY_PAGE, left)
-            with self.store.reading() as connection:
+            with self.store.read_transaction() as connection:
                 page = self._reader.matching_events(
                     connection, what, after=low, until=high, size=size, newest_first=newest_first
                 )
@@ -498,7 +508,6 @@ class EventLog:
 
 
 def before_log_start_error(position: int, begins: int) -> Expired:
-    """The error for a `position` before a window, whose first event comes after `begins`."""
     return Expired(f"position {position} is not in the log, which begins after position {begins}")
 
 
@@ -507,14 +516,12 @@ OpenConnection = Callable[[], AbstractContextManager["Connection"]]
 
 
 class _StoredHistory:
-    """The stored events and keys of the stream `stream_id`."""
-
     def __init__(self, reader: "StreamReader", stream_id: int, look: OpenConnection) -> None:
         self._reader = reader
         self._stream_id = stream_id
         self._look = look
 
-    def find_idempotency_key(self, key: str) -> KeyUse | None:
+    def find_idempotency_key(self, key: str) -> IdempotentAppend | None:
         with self._look() as connection:
             return self._reader.find_idempotency_key(connection, self._stream_id, key)
 
@@ -523,8 +530,7 @@ class _StoredHistory:
             return self._reader.events_after(connection, self._stream_id, after)
 
 
-def try_append(pending: PendingAppends, batch: EventBatch) -> AppendOutcome:
-    """Add `batch` to `pending`. Return its result, or the error that refused it."""
+def append_or_return_error(pending: PendingAppends, batch: EventBatch) -> AppendOutcome:
     try:
         return pending.append(batch)
     except GangerError as refusal:

@@ -27,8 +27,8 @@ _BODIES: Final = select(pages.c.body).where(_OF_STREAM).order_by(pages.c.number)
 _ADD: Final = insert(pages)
 
 
-class RecorderPages:
-    """The pages of `stream`, for one recorder. Raises Forbidden once another one has taken over.
+class RecorderResumeState:
+    """A recorder's saved state for `stream`, in pages. Raises Forbidden once another has taken over.
 
     With a `lease_epoch`, raises StaleEpoch once the lease has another. Raises StoreWentBack if a committed
     page is gone: the next page would build on it.
@@ -48,9 +48,9 @@ class RecorderPages:
         self._lock_stream(connection)
         self._insert_page(connection, 0, at, b"")
 
-    def take_over(self) -> int:
-        """Fence off earlier recorders; the time of their last page. Raises Forbidden if there was none."""
-        with self._store.writing() as connection:
+    def fence_earlier_recorders(self) -> int:
+        """Start a new epoch, and return the time of the last page. Raises Forbidden if there is none."""
+        with self._store.write_transaction() as connection:
             self._lock_stream(connection)
             newest = connection.execute(_NEWEST, {"stream": self._stream_id}).one_or_none()
             if newest is None:
@@ -63,15 +63,15 @@ class RecorderPages:
         self._committed = self._epoch
         return int(newest.at_us)
 
-    def read(self) -> Iterator[bytes]:
+    def read_pages(self) -> Iterator[bytes]:
         """All pages in order, after any transaction of a lost connection has ended."""
-        with self._store.writing() as connection:
+        with self._store.write_transaction() as connection:
             self._lock_stream(connection)
             self._next_page_number(connection)
             bodies = connection.execute(_BODIES, {"stream": self._stream_id}).scalars().all()
         return map(zstandard.ZstdDecompressor().decompress, filter(None, bodies))
 
-    def add(self, connection: Connection, *, body: bytes, complete: bool, at: int) -> None:
+    def add_page(self, connection: Connection, *, body: bytes, complete: bool, at: int) -> None:
         """Add a page while `connection` has locked the stream. A `complete` one replaces all others."""
         if self._lease_epoch is not None:
             self._lock_stream(connection)
@@ -80,8 +80,7 @@ class RecorderPages:
             connection.execute(delete(pages).where(_OF_STREAM), {"stream": self._stream_id})
         self._insert_page(connection, number, at, self._compress(body))
 
-    def note_commit(self) -> None:
-        """Record that the transaction of the last `add` was committed."""
+    def mark_last_page_committed(self) -> None:
         self._committed = self._added
 
     def _lock_stream(self, connection: Connection) -> None:

@@ -38,7 +38,7 @@ class CachedReport(NamedTuple):
 
 
 class ReportCache:
-    """The cache of a `log` that begins after position `begins`, for one reader: `load` it, then `save` more.
+    """The stored report checkpoint and finished jobs of a `log` that starts after position `begins`.
 
     `format` is the caller's number for what is in the bodies.
     """
@@ -51,9 +51,11 @@ class ReportCache:
         self._count = self._sum = 0
 
     def load(self, since: int = 0) -> CachedReport | None:
-        """The checkpoint, with the jobs whose latest time is not before `since`. None if there is no valid
-        one: then `save` begins a new cache. Raises StoreError."""
-        with self._log.store.reading() as connection:
+        """Return the checkpoint and the jobs active at or after `since`; None if there is no valid one.
+
+        After None, `save` begins a new cache. Raises StoreError.
+        """
+        with self._log.store.read_transaction() as connection:
             stream_id = _stream_id(connection, self._log)
             saved = connection.execute(
                 select(checkpoints).where(checkpoints.c.stream_id == stream_id)
@@ -67,7 +69,10 @@ class ReportCache:
             )
             count, total = map(int, connection.execute(sums.where(*counted)).one())
             chain_hash = _chain_hash_at(connection, stream_id, saved.position)
-            if (saved.jobs, saved.digest) != (count, self._digest(chain_hash, count, total, saved.body)):
+            if (saved.jobs, saved.digest) != (
+                count,
+                self._checkpoint_digest(chain_hash, count, total, saved.body),
+            ):
                 return None
             wanted = select(jobs.c.checksum, jobs.c.body).where(*counted, jobs.c.last_us >= since)
             rows = connection.execute(wanted).all()
@@ -78,12 +83,11 @@ class ReportCache:
 
     def estimate_job_count(self, since: int) -> int:
         """Estimate how many jobs `load` returns for `since`. Raises StoreError."""
-        with self._log.store.reading() as connection:
+        with self._log.store.read_transaction() as connection:
             own = jobs.c.stream_id == _stream_id(connection, self._log)
             return connection.scalar(select(func.count()).where(own, jobs.c.last_us >= since)) or 0
 
-    def discard_loaded(self) -> None:
-        """Let the next `save` replace what `load` has found."""
+    def replace_on_next_save(self) -> None:
         self._count = self._sum = 0
 
     def save(self, position: int, chain_hash: bytes, body: bytes, new: Sequence[tuple[int, bytes]]) -> bool:
@@ -98,7 +102,7 @@ class ReportCache:
         count = self._count + len(new)
         total = self._sum + sum(crc32(job) + max(last, 0) % _MODULUS for last, job in new)
         body = zstandard.compress(body, ZSTD_LEVEL)
-        digest = self._digest(chain_hash, count, total, body)
+        digest = self._checkpoint_digest(chain_hash, count, total, body)
         with lock_stream_briefly(self._log) as connection:
             stream_id = _stream_id(connection, self._log)
             own = checkpoints.c.stream_id == stream_id
@@ -123,7 +127,7 @@ class ReportCache:
         self._seen, self._count, self._sum = digest, count, total
         return True
 
-    def _digest(self, chain_hash: bytes, count: int, total: int, body: bytes) -> bytes:
+    def _checkpoint_digest(self, chain_hash: bytes, count: int, total: int, body: bytes) -> bytes:
         numbers = b"%d %d %d %d " % (self._format, self._begins, count, total)
         return hashlib.sha256(chain_hash + numbers + body).digest()
 
@@ -131,7 +135,7 @@ class ReportCache:
 def delete_unused_job_rows(log: EventLog) -> None:
     """Delete the rows that no checkpoint counts, from the last one down. Raises StoreError."""
     while True:
-        with log.store.reading() as connection:
+        with log.store.read_transaction() as connection:
             stream_id = _stream_id(connection, log)
             count = select(checkpoints.c.jobs).where(checkpoints.c.stream_id == stream_id).scalar_subquery()
             unused = jobs.c.number > func.coalesce(count, 0)

@@ -25,7 +25,6 @@ class StreamRow(msgspec.Struct, frozen=True):
     forgotten: int = 0
 
     def with_head(self, *, position: int, chain_hash: bytes, at_us: int, objects: int) -> "StreamRow":
-        """The row after events up to `position`."""
         return replace(self, position=position, hash=chain_hash, at_us=at_us, objects=objects)
 
 
@@ -42,7 +41,7 @@ KeyRow = tuple[int, str, int, int, bytes]
 """stream_id, idempotency key, first, last, digest."""
 
 
-class Rows(msgspec.Struct, frozen=True):
+class RowsToWrite(msgspec.Struct, frozen=True):
     """The rows that one transaction adds to `stream`: `before` and `after` are its head."""
 
     stream: str
@@ -54,9 +53,8 @@ class Rows(msgspec.Struct, frozen=True):
     keys: Sequence[KeyRow]
 
 
-class KeyUse(NamedTuple):
-    """The batch that was appended with an idempotency key, from `first` to `last`, with the hash of
-    `last`."""
+class IdempotentAppend(NamedTuple):
+    """The record of an append with an idempotency key: its positions, request digest and last hash."""
 
     first: int
     last: int
@@ -65,7 +63,7 @@ class KeyUse(NamedTuple):
 
 
 class Sample(NamedTuple):
-    """The caller's data (`body`) about the cluster between the event at `position` and the next one.
+    """Cached chart values (`body`) for the time between the event at `position` and the next one.
 
     `at` and `next_at` are the times of the two events, in microseconds.
     """

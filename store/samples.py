@@ -1,4 +1,4 @@
-"""Samples: small facts about the past, each for the time between two events that follow each other.
+"""Caches the values that the timeline chart shows for past moments.
 
 A chart of the past needs the same few numbers for many moments. To fold the log for each of them would take
 too long, and so would a snapshot for each. So the numbers are stored, a few hundred bytes for each moment.
@@ -19,8 +19,8 @@ from ganger.store.tables import events, samples, streams
 _ID = select(streams.c.id).where(streams.c.name == bindparam("stream"))
 
 
-class Samples:
-    """The samples of `stream` whose bodies have the caller's format number `format`."""
+class TimelineSampleCache:
+    """Stores the timeline chart's values for past moments of `stream`, in the caller's `format`."""
 
     def __init__(self, store: Store, stream: str, *, format: int) -> None:  # noqa: A002 — the word for it
         self._store = store
@@ -28,7 +28,7 @@ class Samples:
         self._format = format
 
     def save(self, new: Iterable[Sample]) -> None:
-        """Save `new`, in place of those at the same positions. Those without an event are left out.
+        """Save the `new` samples, replacing those at the same positions. Skips positions without an event.
 
         Does nothing in a store that was opened for reading. Raises StoreError.
         """
@@ -36,7 +36,7 @@ class Samples:
         if not by_position or self._store.read_only:
             return
         positions = list(by_position)
-        with self._store.writing() as connection:
+        with self._store.write_transaction() as connection:
             stream_id = connection.execute(_ID, {"stream": self._stream}).scalar() or 0
             hashes = connection.execute(
                 select(events.c.position, events.c.hash).where(
@@ -72,9 +72,11 @@ class Samples:
             )
             .order_by(samples.c.position)
         )
-        with self._store.reading() as connection:
+        with self._store.read_transaction() as connection:
             found = [(Sample(*row[:4]), row.digest, row.hash) for row in connection.execute(query)]
-        return [sample for sample, digest, chain_hash in found if _digest(sample, chain_hash) == digest]
+        return [
+            sample for sample, digest, chain_hash in found if _sample_checksum(sample, chain_hash) == digest
+        ]
 
     def _build_row(self, stream_id: int, sample: Sample, chain_hash: bytes) -> dict[str, int | bytes]:
         return {
@@ -83,11 +85,11 @@ class Samples:
             "at_us": sample.at,
             "next_us": sample.next_at,
             "format": self._format,
-            "digest": _digest(sample, chain_hash),
+            "digest": _sample_checksum(sample, chain_hash),
             "body": sample.body,
         }
 
 
-def _digest(sample: Sample, chain_hash: bytes) -> bytes:
+def _sample_checksum(sample: Sample, chain_hash: bytes) -> bytes:
     times = b"%d %d " % (sample.at, sample.next_at)
     return hashlib.sha256(chain_hash + times + sample.body).digest()

@@ -32,7 +32,7 @@ def current_revision(connection: Connection, where: str) -> str | None:
     """
     names = set(inspect(connection).get_table_names())
     if VERSION_TABLE in names:
-        return stored_revision(connection)
+        return read_version_table(connection)
     foreign = names if connection.dialect.name == "sqlite" else names & set(metadata.tables)
     if foreign:
         raise NotAStore(
@@ -42,8 +42,8 @@ def current_revision(connection: Connection, where: str) -> str | None:
     return None
 
 
-def stored_revision(connection: Connection) -> str | None:
-    """The revision of a store that has tables."""
+def read_version_table(connection: Connection) -> str | None:
+    """Return the revision in Alembic's version table, which must exist."""
     return connection.execute(select(_versions.c.version_num)).scalar()
 
 

@@ -15,8 +15,8 @@ from ganger.store.errors import StoreWentBack
 log = logging.getLogger("ganger.store")
 
 
-class SeenHead:
-    """The newest `head` of `stream` that this process has seen. Safe to share between threads."""
+class RewindDetector:
+    """Tracks the newest `head` of `stream` that this process saw, to detect lost commits. Thread-safe."""
 
     def __init__(self, stream: str) -> None:
         self.head = EMPTY_HEAD
@@ -33,28 +33,28 @@ class SeenHead:
         `seen` is `head` from before the transaction began: other threads may have seen later commits since.
         `hash_at` is called only if another process has appended. A pruned event cannot be compared.
         """
-        self.raise_if_lost()
+        self.raise_if_rewound()
         if stored.position < seen.position:
-            raise self.record_loss(
+            raise self.record_rewind(
                 f"its log ends at position {stored.position}, but had reached {seen.position}"
             )
         there: bytes | None = stored.hash
         if stored.position > seen.position > 0:
             there = hash_at(seen.position)
         if seen.position and there not in (None, seen.hash):
-            raise self.record_loss(f"its log has another event at position {seen.position} than before")
-        self.advance(stored)
+            raise self.record_rewind(f"its log has another event at position {seen.position} than before")
+        self.advance_head(stored)
 
-    def advance(self, head: LogHead) -> None:
+    def advance_head(self, head: LogHead) -> None:
         """Move on to `head`, which is committed and continues what was seen."""
         with self._lock:
             self.head = max(self.head, head)
 
-    def raise_if_lost(self) -> None:
+    def raise_if_rewound(self) -> None:
         if self.loss is not None:
             raise StoreWentBack(self.loss)
 
-    def record_loss(self, sign: str) -> StoreWentBack:
+    def record_rewind(self, sign: str) -> StoreWentBack:
         """Record that the store went back, as `sign` shows, and return the error. The first is logged."""
         with self._lock:
             if self.loss is None:

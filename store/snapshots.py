@@ -28,7 +28,7 @@ ZSTD_LEVEL: Final = 1
 
 
 class Snapshot(msgspec.Struct, frozen=True):
-    """`body` is what the caller folded up to `position`, where the log's hash was `chain_hash`."""
+    """The encoded cluster state (`body`) after `position`, where the log's hash was `chain_hash`."""
 
     position: int
     chain_hash: bytes
@@ -43,7 +43,7 @@ class LoadedSnapshot(msgspec.Struct, frozen=True):
 
 
 class Snapshots:
-    """The snapshots of `stream` whose bodies have the caller's format number `format`."""
+    """Saves and loads snapshots of the state of `stream`, in the caller's `format` version."""
 
     def __init__(
         self,
@@ -66,7 +66,7 @@ class Snapshots:
         Raises StoreError, also if the stream has no event at `position`.
         """
         compressed = zstandard.ZstdCompressor(level=ZSTD_LEVEL).compress(body)
-        with self._store.writing() as connection:
+        with self._store.write_transaction() as connection:
             stream_id = self._stream_id(connection)
             if stream_id is None:
                 raise StoreError(f"cluster {self._stream!r} has no events, so there is nothing to save")
@@ -91,14 +91,14 @@ class Snapshots:
         """
         notes: list[str] = []
         bad: list[int] = []
-        with self._store.reading() as connection:
+        with self._store.read_transaction() as connection:
             stream_id = self._stream_id(connection)
             if stream_id is None:
                 return LoadedSnapshot(None)
             snapshot = None
             for position in self._positions(connection, stream_id, at_or_before):
                 row = connection.execute(_snapshot_query(stream_id, position)).one()
-                fault = self._describe_fault(row)
+                fault = self._find_why_invalid(row)
                 if fault is None:
                     snapshot = Snapshot(
                         position, row.chain_hash, zstandard.ZstdDecompressor().decompress(row.body)
@@ -113,24 +113,24 @@ class Snapshots:
             notes += self._try_delete_invalid(stream_id, bad)
         return LoadedSnapshot(snapshot, notes)
 
-    def read_and_check(self, position: int) -> tuple[bytes | None, str | None]:
+    def read_body_or_fault(self, position: int) -> tuple[bytes | None, str | None]:
         """The body of the snapshot at `position`, or else what is wrong with it; neither if it has another
         format. Nothing is deleted."""
-        with self._store.reading() as connection:
+        with self._store.read_transaction() as connection:
             stream_id = self._stream_id(connection)
             row = connection.execute(_snapshot_query(stream_id or 0, position)).one_or_none()
         if row is None:
             return None, "it was deleted"
         if row.format != self._format:
             return None, None
-        fault = self._describe_fault(row)
+        fault = self._find_why_invalid(row)
         if fault is not None:
             return None, fault
         return zstandard.ZstdDecompressor().decompress(row.body), None
 
     def positions(self) -> list[int]:
         """The positions of all snapshots, valid or not, newest first."""
-        with self._store.reading() as connection:
+        with self._store.read_transaction() as connection:
             stream_id = self._stream_id(connection)
             return [] if stream_id is None else self._positions(connection, stream_id, None)
 
@@ -150,7 +150,7 @@ class Snapshots:
             query = query.where(snapshots.c.position <= at_or_before)
         return list(connection.execute(query.order_by(snapshots.c.position.desc())).scalars())
 
-    def _describe_fault(self, row: Row[int, bytes, bytes, bytes, bytes]) -> str | None:
+    def _find_why_invalid(self, row: Row[int, bytes, bytes, bytes, bytes]) -> str | None:
         """Return None if the snapshot is valid."""
         if row.format != self._format:
             return f"it has format {row.format}, not {self._format}"
@@ -181,7 +181,7 @@ class Snapshots:
 
     def _try_delete_invalid(self, stream_id: int, positions: list[int]) -> list[str]:
         try:
-            with self._store.writing() as connection:
+            with self._store.write_transaction() as connection:
                 self._delete(connection, stream_id, positions)
         except StoreError as error:
             return [f"ignored snapshots were not deleted: {error}"]

@@ -6,11 +6,11 @@ from typing import Final, NamedTuple
 
 from sqlalchemy import ColumnElement, Connection, Select, and_, bindparam, case, func, select
 
-from ganger.store.beginning_rows import read_checksums, read_fork_origin, read_start
-from ganger.store.beginnings import Start
+from ganger.store.beginning_rows import read_carried_event_checksums, read_fork_origin, read_log_start
+from ganger.store.beginnings import LogStart
 from ganger.store.chain import EMPTY_HEAD, LogHead, StoredEvent
 from ganger.store.retention.stored_lines import decompress_events
-from ganger.store.rows import KeyUse
+from ganger.store.rows import IdempotentAppend
 from ganger.store.tables import beginnings, events, idempotency, objects, recorder_pages, streams, subjects
 
 # Frequent statements are built once, so SQLAlchemy computes their cache keys once.
@@ -31,7 +31,7 @@ class _PageQueries(NamedTuple):
 
 
 def _page_queries(query: Select[int, str, int, bytes, bytes], position: ColumnElement[int]) -> _PageQueries:
-    """The pages of `query`, for which an index has the order of `position`."""
+    """Build forward and backward page queries from `query`, ordered by the indexed `position`."""
     page = query.where(position > bindparam("after"), position <= bindparam("until")).limit(bindparam("size"))
     return _PageQueries(page.order_by(position), page.order_by(position.desc()))
 
@@ -98,7 +98,7 @@ class StreamReader:
         self._id = row.id
         return LogHead(row.position, row.hash, row.at_us)
 
-    def bounds(self, connection: Connection) -> tuple[LogHead, LogHead]:
+    def start_and_head(self, connection: Connection) -> tuple[LogHead, LogHead]:
         """The event before the first one, and the newest."""
         row = connection.execute(_BOUNDS, {"stream": self._stream}).one_or_none()
         if row is None:
@@ -106,7 +106,7 @@ class StreamReader:
         return EMPTY_HEAD if row[3] is None else LogHead._make(row[3:]), LogHead._make(row[:3])
 
     def hash_at(self, connection: Connection, position: int) -> bytes | None:
-        """Return None if the event is missing, and is not the last one before the beginning."""
+        """Return the chain hash at `position`; None if it was pruned or does not exist."""
         return connection.execute(_HASH_AT, {"stream": self._stream, "position": position}).scalar()
 
     def time_at(self, connection: Connection, position: int) -> int | None:
@@ -120,7 +120,6 @@ class StreamReader:
         )
 
     def events_after(self, connection: Connection, stream_id: int, after: int) -> list[StoredEvent]:
-        """Read events for an append, which has `stream_id` from the head that it continues."""
         return _fetch_events(connection, _TAIL, stream_id=stream_id, after=after)
 
     def events_at(self, connection: Connection, positions: Sequence[int]) -> list[StoredEvent]:
@@ -142,7 +141,7 @@ class StreamReader:
         bounds = {"stream_id": self.stream_id(connection), "after": after, "until": until, "size": size}
         return _fetch_events(connection, query.backward if newest_first else query.forward, **what, **bounds)
 
-    def event_positions_of(
+    def positions_and_object_ids(
         self, connection: Connection, ids: Iterable[int], until: int
     ) -> list[tuple[int, int]]:
         """Position and object id for each event up to `until` about one of the objects with `ids`."""
@@ -152,7 +151,7 @@ class StreamReader:
     def search_object_keys(
         self, connection: Connection, kind: str, part: str, *, limit: int, newest_first: bool
     ) -> list[str]:
-        """Return the first `limit` keys of `EventLog.search_object_keys`.
+        """Return up to `limit` keys of objects of `kind` that contain `part`. Scans all of that kind.
 
         This reads all objects of `kind`.
         """
@@ -166,8 +165,9 @@ class StreamReader:
         )
         return list(connection.scalars(query.limit(limit)))
 
-    def find_idempotency_key(self, connection: Connection, stream_id: int, key: str) -> KeyUse | None:
-        """The batch that was appended with the idempotency `key`, None if there is none."""
+    def find_idempotency_key(
+        self, connection: Connection, stream_id: int, key: str
+    ) -> IdempotentAppend | None:
         query = (
             select(idempotency.c.first, idempotency.c.last, idempotency.c.digest, events.c.hash)
             .join_from(
@@ -178,21 +178,19 @@ class StreamReader:
             .where(idempotency.c.stream_id == stream_id, idempotency.c.key == key)
         )
         row = connection.execute(query).one_or_none()
-        return None if row is None else KeyUse._make(row)
+        return None if row is None else IdempotentAppend._make(row)
 
     def is_fork(self, connection: Connection) -> bool:
         return read_fork_origin(connection, self._stream) is not None
 
-    def read_start(self, connection: Connection) -> Start | None:
-        found = read_start(connection, self._stream)
+    def read_start(self, connection: Connection) -> LogStart | None:
+        found = read_log_start(connection, self._stream)
         return None if found is None else found[0]
 
-    def checksums(self, connection: Connection) -> dict[int, int] | None:
-        """As `read_checksums`."""
-        return read_checksums(connection, self._stream)
+    def retained_event_checksums(self, connection: Connection) -> dict[int, int] | None:
+        return read_carried_event_checksums(connection, self._stream)
 
-    def recorded_until(self, connection: Connection) -> int | None:
-        """The time of the newest page of a recorder."""
+    def last_recorder_commit_time(self, connection: Connection) -> int | None:
         stream_id = select(streams.c.id).where(streams.c.name == self._stream).scalar_subquery()
         times = select(recorder_pages.c.at_us).where(recorder_pages.c.stream_id == stream_id)
         return connection.scalar(times.order_by(recorder_pages.c.number.desc()).limit(1))

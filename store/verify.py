@@ -10,8 +10,8 @@ from sqlalchemy import func, select
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import Envelope, decode_line
 from ganger.domain.log.hash_chain import GENESIS, chained_hash
-from ganger.store.beginning_rows import read_checksums, read_fork_origin, read_start
-from ganger.store.beginnings import checksum_of
+from ganger.store.beginning_rows import read_carried_event_checksums, read_fork_origin, read_log_start
+from ganger.store.beginnings import event_checksum
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, LogHead, StoredEvent
 from ganger.store.errors import StoreDamaged
 from ganger.store.log import EventLog
@@ -34,15 +34,15 @@ def verify_log(log: EventLog, *, deep: bool = False, progress: Progress | None =
     A log that was cut short together with its head still passes. To detect that, compare the head hash with
     one that was noted before.
     """
-    with log.frozen_view() as now:
+    with log.consistent_view() as now:
         claimed, last = _read_head_and_last_position(now)
         index = _SubjectIndexChecker(now) if deep else None
-        checker = ChainChecker(check_beginning(now, None if index is None else index.add))
+        checker = ChainChecker(verify_log_start(now, None if index is None else index.expect_subjects_of))
         try:
             for event in now.read(checker.head.position, claimed.position):
                 envelope = checker.check(event)
                 if index is not None:
-                    index.add(envelope)
+                    index.expect_subjects_of(envelope)
                 if progress is not None and event.position % _REPORT_EVERY == 0:
                     progress(event.position)
         except StoreDamaged as error:
@@ -56,8 +56,8 @@ def verify_log(log: EventLog, *, deep: bool = False, progress: Progress | None =
 
 def verify_up_to(log: EventLog, position: int) -> LogHead:
     """Check where the log begins and the events up to `position`; return the last. Raises CorruptLog."""
-    with log.frozen_view() as now:
-        checker = ChainChecker(check_beginning(now))
+    with log.consistent_view() as now:
+        checker = ChainChecker(verify_log_start(now))
         for event in now.read(checker.head.position, position):
             checker.check(event)
     return checker.head
@@ -68,7 +68,7 @@ def _read_head_and_last_position(log: EventLog) -> tuple[LogHead, int]:
     stream = select(streams.c.id, streams.c.position, streams.c.hash, streams.c.at_us).where(
         streams.c.name == log.stream
     )
-    with log.store.reading() as connection:
+    with log.store.read_transaction() as connection:
         row = connection.execute(stream).one_or_none()
         if row is None:
             return EMPTY_HEAD, 0
@@ -78,7 +78,7 @@ def _read_head_and_last_position(log: EventLog) -> tuple[LogHead, int]:
 
 def _check_fork_origin(log: EventLog) -> None:
     """Check that a fork and its parent have the same event where it was forked. Raises CorruptLog."""
-    with log.store.reading() as connection:
+    with log.store.read_transaction() as connection:
         origin = read_fork_origin(connection, log.stream)
     if origin is None or origin.position == 0:
         return
@@ -99,16 +99,19 @@ def _check_fork_origin(log: EventLog) -> None:
             )
 
 
-def check_beginning(log: EventLog, on_carried: Callable[[Envelope], None] | None = None) -> LogHead:
+def verify_log_start(log: EventLog, on_carried: Callable[[Envelope], None] | None = None) -> LogHead:
     """Verify the start of a frozen log, and return the head before its first event.
 
     `on_carried` gets the carried events. Raises CorruptLog.
     """
-    with log.store.reading() as connection:
-        found, checksums = read_start(connection, log.stream), read_checksums(connection, log.stream)
-    if found is None:
+    with log.store.read_transaction() as connection:
+        stored, checksums = (
+            read_log_start(connection, log.stream),
+            read_carried_event_checksums(connection, log.stream),
+        )
+    if stored is None:
         return EMPTY_HEAD
-    start, start_hash = found
+    start, start_hash = stored
     head, state = start.head, start.state
     if (state.position, state.at) != (head.position, head.at):
         raise CorruptLog(
@@ -117,16 +120,18 @@ def check_beginning(log: EventLog, on_carried: Callable[[Envelope], None] | None
             position=head.position,
         )
     digest = chained_hash(GENESIS, start.line)
-    for event in log.carried_events():
+    for event in log.retained_old_events():
         digest = chained_hash(digest, event.line)
         intact = (
-            digest == event.hash if checksums is None else checksums.pop(event.position) == checksum_of(event)
+            digest == event.hash
+            if checksums is None
+            else checksums.pop(event.position) == event_checksum(event)
         )
         if not intact:
             raise CorruptLog(
                 "the hash does not match the line and the hash before it", position=event.position
             )
-        envelope = _checked_envelope(event)
+        envelope = _decode_and_compare_with_row(event)
         if on_carried is not None:
             on_carried(envelope)
     if checksums:
@@ -136,8 +141,8 @@ def check_beginning(log: EventLog, on_carried: Callable[[Envelope], None] | None
     return head
 
 
-def _checked_envelope(event: StoredEvent) -> Envelope:
-    """The envelope of a carried event, which must agree with its row. Raises CorruptLog."""
+def _decode_and_compare_with_row(event: StoredEvent) -> Envelope:
+    """Decode the event's line. Raises CorruptLog if its position, type or time differs from the row."""
     envelope = decode_line(event.line)
     if (envelope.position, envelope.kind, envelope.at) != (event.position, event.type, event.at):
         raise CorruptLog("the row differs from the line", position=event.position)
@@ -186,7 +191,7 @@ class _SubjectIndexChecker:
         self._objects = array("q")
         self._ids = self._read_object_ids()
 
-    def add(self, envelope: Envelope) -> None:
+    def expect_subjects_of(self, envelope: Envelope) -> None:
         """Note the subjects of an event. Raises CorruptLog if one is unknown."""
         for subject in envelope.subjects:
             object_id = self._ids.get(subject)
@@ -196,13 +201,13 @@ class _SubjectIndexChecker:
             self._objects.append(object_id)
 
     def check(self, until: int) -> None:
-        """Compare up to position `until`. Raises CorruptLog at the first difference."""
-        named, forgotten = self._read_object_counts()
+        """Compare the stored index with the collected subjects up to `until`. Raises CorruptLog."""
+        named, forgotten = self._read_total_and_pruned_counts()
         indexed = max(len(self._ids) + forgotten if forgotten else 0, max(self._ids.values(), default=0))
         if named != indexed:
             raise CorruptLog(f"the stream has {named} objects, the index has {indexed}", position=until)
-        wanted = _sorted_pairs(self._positions, self._objects)
-        stored = _sorted_pairs(*self._read_entries(until))
+        wanted = _sorted_position_id_pairs(self._positions, self._objects)
+        stored = _sorted_position_id_pairs(*self._read_entries(until))
         shorter = min(len(wanted), len(stored))
         differs = np.flatnonzero((wanted[:shorter] != stored[:shorter]).any(axis=1))
         if len(differs):
@@ -214,9 +219,9 @@ class _SubjectIndexChecker:
             return
         raise CorruptLog("the index by subject differs from the subjects of the line", position=position)
 
-    def _read_object_counts(self) -> tuple[int, int]:
+    def _read_total_and_pruned_counts(self) -> tuple[int, int]:
         query = select(streams.c.objects, streams.c.forgotten).where(streams.c.name == self._log.stream)
-        with self._log.store.reading() as connection:
+        with self._log.store.read_transaction() as connection:
             named, forgotten = connection.execute(query).one_or_none() or (0, 0)
         return named, forgotten
 
@@ -226,7 +231,7 @@ class _SubjectIndexChecker:
             .join(streams, streams.c.id == objects.c.stream_id)
             .where(streams.c.name == self._log.stream)
         )
-        with self._log.store.reading() as connection:
+        with self._log.store.read_transaction() as connection:
             return {row.subject: row.id for row in connection.execute(query)}
 
     def _read_entries(self, until: int) -> "tuple[array[int], array[int]]":
@@ -236,9 +241,9 @@ class _SubjectIndexChecker:
             .where(streams.c.name == self._log.stream, subjects.c.position <= until)
         )
         positions, object_ids = array("q"), array("q")
-        begins = self._log.begins_after()
-        with self._log.store.reading() as connection:
-            carried = read_checksums(connection, self._log.stream)
+        begins = self._log.position_before_start()
+        with self._log.store.read_transaction() as connection:
+            carried = read_carried_event_checksums(connection, self._log.stream)
             for position, object_id in connection.execute(query.execution_options(yield_per=10_000)):
                 if position > begins or carried is None or position in carried:
                     positions.append(position)
@@ -246,9 +251,8 @@ class _SubjectIndexChecker:
         return positions, object_ids
 
 
-def _sorted_pairs(
+def _sorted_position_id_pairs(
     positions: "array[int]", object_ids: "array[int]"
 ) -> np.ndarray[tuple[int, int], np.dtype[np.int64]]:
-    """(position, object id) in rows of an array of shape (N, 2), in that order."""
     pairs = np.column_stack((np.asarray(positions, dtype=np.int64), np.asarray(object_ids, dtype=np.int64)))
     return pairs[np.lexsort((pairs[:, 1], pairs[:, 0]))]

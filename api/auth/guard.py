@@ -23,8 +23,8 @@ from ganger.api.access import (
     access_policy_of,
     user_access_of,
 )
-from ganger.api.auth.rules import OPEN_PATHS, READ_ONLY_POSTS, access_rules
-from ganger.api.auth.sign_in import is_ui_path, refusal_page
+from ganger.api.auth.rules import OPEN_PATHS, READ_ONLY_POSTS, access_rules_by_route
+from ganger.api.auth.sign_in import is_ui_path, render_access_denied_page
 from ganger.api.auth.tokens import READ_METHODS, extract_token
 from ganger.api.cluster_prefix import CLUSTER_KEY
 from ganger.api.errors import error_response, unknown_route_error, wrong_method_error
@@ -34,24 +34,26 @@ RECHECK_US: Final = 1_000_000
 
 
 class AuthGuard:
-    """Passes to `app`, which has `routes`, the requests that the server's AccessPolicy allows."""
+    """ASGI middleware that passes on only the requests that the server's AccessPolicy allows."""
 
     def __init__(self, app: ASGIApp, routes: Sequence[BaseRoute]) -> None:
         self._app = app
-        self._rules = access_rules()
+        self._rules = access_rules_by_route()
         self._routes = [
             (route.path_regex, route.methods or (), route.path) for route in iter_route_contexts(routes)
         ]
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         try:
-            answer = await self._admit(scope) if scope["type"] == "http" else self._app
+            answer = await self._authorize_and_choose_app(scope) if scope["type"] == "http" else self._app
         except Refused as refusal:
             as_page = access_policy_of(scope).authority is not None and is_ui_path(scope["path"])
-            answer = refusal_page(Request(scope), refusal) if as_page else error_response(refusal)
+            answer = (
+                render_access_denied_page(Request(scope), refusal) if as_page else error_response(refusal)
+            )
         await answer(scope, receive, send)
 
-    async def _admit(self, scope: Scope) -> ASGIApp:
+    async def _authorize_and_choose_app(self, scope: Scope) -> ASGIApp:
         """Put the user's access into `scope`, and return the app that answers. Raises a Refused."""
         policy, answer = access_policy_of(scope), self._app
         if policy.authority is None:
@@ -71,15 +73,19 @@ class AuthGuard:
         self, authority: Authority, scope: Scope, receive: Receive, send: Send
     ) -> None:
         def recheck_rights() -> None:
-            _authenticate_request(authority, Request(scope)).require(*user_access_of(scope).granted_rights())
+            _authenticate_request(authority, Request(scope)).require_rights(
+                *user_access_of(scope).rights_granted_so_far()
+            )
 
-        async def send_uncached(message: Message) -> None:
+        async def send_with_no_store(message: Message) -> None:
             if message["type"] == "http.response.start":  # a cache would show it to other users
                 MutableHeaders(scope=message)["Cache-Control"] = "no-store"
             await send(message)
 
         answer = partial(self._app, scope, receive)
-        await _stream_while_authorized(answer, send_uncached, recheck_rights, access_policy_of(scope).now_us)
+        await _stream_while_authorized(
+            answer, send_with_no_store, recheck_rights, access_policy_of(scope).now_us
+        )
 
     def _match_route(self, scope: Scope) -> tuple[str, dict[str, str]]:
         """The path of the route that would answer, and the values of its parameters."""
@@ -96,13 +102,13 @@ class AuthGuard:
         route = f"{'GET' if request.method == 'HEAD' else request.method} {path}"
         if route not in self._rules:
             raise Forbidden(f"forbidden: there is no right for {route}")
-        access.require(*self._rules[route](request))
+        access.require_rights(*self._rules[route](request))
         return access
 
 
 def _authenticate_request(authority: Authority, request: Request) -> UserAccess:
     access = UserAccess(authority.authenticate(extract_token(request)))
-    access.require_cluster(request.scope.get(CLUSTER_KEY, request.app.state.clusters.default))
+    access.require_cluster_access(request.scope.get(CLUSTER_KEY, request.app.state.clusters.default))
     return access
 
 
@@ -113,7 +119,7 @@ def _authenticate_request(authority: Authority, request: Request) -> UserAccess:
 
 
 class _AccessEnded(Exception):
-    """Stops the application. It has no handler for this error."""
+    """Raised to end a streaming response whose user has lost access. No route handles it."""
 
 
 async def _stream_while_authorized(

@@ -22,7 +22,7 @@ class BadServerOptions(GangerError):
 
 
 @contextmanager
-def open_access_policy(options: ServerOptions, cluster: str) -> Iterator[AccessPolicy]:
+def access_policy_from_options(options: ServerOptions, cluster: str) -> Iterator[AccessPolicy]:
     """The policy for a server of `cluster`. Raises BadServerOptions, BadTokenFile and ClusterError."""
     _check_tls(options.tls_cert, options.tls_key)
     if options.token_audiences and options.auth != KUBERNETES:

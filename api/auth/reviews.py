@@ -89,8 +89,8 @@ class _ReviewedAccount:
 
 
 class KubernetesAuthority:
-    """The API server of `access` as an Authority. Its rights apply only in `cluster`: a namespace of the same
-    name in another cluster of the store may have other owners.
+    """Authenticates and authorizes users by asking the API server of `access`. Its rights apply only in
+    `cluster`: a namespace of the same name in another cluster of the store may have other owners.
 
     A token must be for one of `audiences`; without any, for the API server itself.
     """
@@ -113,7 +113,7 @@ class KubernetesAuthority:
             self._free.put(client)
 
     def check_reviews_allowed(self) -> None:
-        """Raise ClusterError unless the API server answers both questions."""
+        """Raise ClusterError unless ganger may create TokenReviews and SubjectAccessReviews."""
         try:
             self._post_review(TOKEN_REVIEWS, _token_review_body("none", self._audiences))
             self._post_review(
@@ -125,7 +125,6 @@ class KubernetesAuthority:
             raise ClusterError(f"{error}: bind this user to the ClusterRole system:auth-delegator") from error
 
     def close(self) -> None:
-        """Close the connections."""
         for client in self._clients:
             client.close()
 

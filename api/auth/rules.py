@@ -12,7 +12,7 @@ from starlette.requests import Request
 
 from ganger.api.access import PathRight, ResourceRight, Right, list_pods_right
 from ganger.api.kubernetes.reading import ListQuery
-from ganger.api.kubernetes.resource import Resource, all_resources
+from ganger.api.kubernetes.resource import Resource, stored_and_event_resources
 from ganger.api.subjects import parse_path_kind
 from ganger.domain.kube.kinds import NAMESPACE, Kind, find_kind
 
@@ -42,44 +42,61 @@ _DISCOVERY: Final = (
 ).split()
 
 
-def access_rules() -> Mapping[str, AccessRule]:
+def access_rules_by_route() -> Mapping[str, AccessRule]:
     """The rules by method and path of their routes, such as `GET /ui/{kind}`."""
-    log = _static_rule(PathRight("get", f"{_API_ROOT}/log"))
+    log = _rule_with_fixed_rights(PathRight("get", f"{_API_ROOT}/log"))
     return {
-        **{f"GET {path}": _static_rule() for path in _DISCOVERY},
-        **{route: rule for resource in all_resources() for route, rule in _object_rules(resource)},
-        **{f"GET {path}": _static_rule(PathRight("get", path)) for path in (*READER_PATHS, "/metrics")},
+        **{f"GET {path}": _rule_with_fixed_rights() for path in _DISCOVERY},
+        **{
+            route: rule
+            for resource in stored_and_event_resources()
+            for route, rule in _routes_and_rules_of(resource)
+        },
+        **{
+            f"GET {path}": _rule_with_fixed_rights(PathRight("get", path))
+            for path in (*READER_PATHS, "/metrics")
+        },
         **{
             f"GET {_API_ROOT}/{place}/{subresource}": partial(_subresource_rights, [subresource])
             for place in (_IN_NAMESPACE, "{kind}/{name}")
             for subresource in ("why", "history", "map", "whatif")
         },
-        **{f"GET {_API_ROOT}/{name}": partial(_route_namespace_rights, name) for name in ("why", "report")},
+        **{
+            f"GET {_API_ROOT}/{name}": partial(_path_and_namespace_rights, name) for name in ("why", "report")
+        },
         **{
             f"GET {_API_ROOT}/{_IN_NAMESPACE}/{each}": partial(_job_or_object_rights, [each])
             for each in ("why", "history")
         },
         f"GET {_API_ROOT}/log/head": log,
         f"GET {_API_ROOT}/log/{{position}}": log,
-        f"GET {_API_ROOT}/attempts/{{position}}": _static_rule(PathRight("get", f"{_API_ROOT}/attempts")),
-        f"GET {_API_ROOT}/state": _static_rule(PathRight("get", f"{_API_ROOT}/state"), list_pods_right()),
-        f"GET {_API_ROOT}/disagreements": _static_rule(
+        f"GET {_API_ROOT}/attempts/{{position}}": _rule_with_fixed_rights(
+            PathRight("get", f"{_API_ROOT}/attempts")
+        ),
+        f"GET {_API_ROOT}/state": _rule_with_fixed_rights(
+            PathRight("get", f"{_API_ROOT}/state"), list_pods_right()
+        ),
+        f"GET {_API_ROOT}/disagreements": _rule_with_fixed_rights(
             PathRight("get", f"{_API_ROOT}/disagreements"), list_pods_right()
         ),
-        f"GET {_API_ROOT}/export": _static_rule(list_pods_right(), PathRight("get", f"{_API_ROOT}/export")),
-        f"PUT {_API_ROOT}/config": _static_rule(PathRight("put", f"{_API_ROOT}/config")),
-        f"POST {_API_ROOT}/replay": _static_rule(PathRight("post", f"{_API_ROOT}/replay"), list_pods_right()),
-        f"POST {_API_ROOT}/whatif": _static_rule(
+        f"GET {_API_ROOT}/export": _rule_with_fixed_rights(
+            list_pods_right(), PathRight("get", f"{_API_ROOT}/export")
+        ),
+        f"PUT {_API_ROOT}/config": _rule_with_fixed_rights(PathRight("put", f"{_API_ROOT}/config")),
+        f"POST {_API_ROOT}/replay": _rule_with_fixed_rights(
+            PathRight("post", f"{_API_ROOT}/replay"), list_pods_right()
+        ),
+        f"POST {_API_ROOT}/whatif": _rule_with_fixed_rights(
             ResourceRight("create", "pods", subresource="whatif"), list_pods_right()
         ),
         **{
-            f"GET {path}": _static_rule(_UI_RIGHT)
+            f"GET {path}": _rule_with_fixed_rights(_UI_RIGHT)
             for path in ("/", "/ui/clusters", "/ui/find", "/ui/decisions")
         },
         "GET /ui": lambda request: [_UI_RIGHT, *_queried_namespace_rights(request)],
-        "GET /ui/why": lambda request: [_UI_RIGHT, *_route_namespace_rights("why", request)],
-        "GET /ui/report": lambda request: [_UI_RIGHT, *_route_namespace_rights("report", request)],
-        "GET /ui/quota": _static_rule(_UI_RIGHT, PathRight("get", f"{_API_ROOT}/quota")),
+        "GET /ui/why": lambda request: [_UI_RIGHT, *_path_and_namespace_rights("why", request)],
+        "GET /ui/report": lambda request: [_UI_RIGHT, *_path_and_namespace_rights("report", request)],
+        "GET /ui/quota": _rule_with_fixed_rights(_UI_RIGHT, PathRight("get", f"{_API_ROOT}/quota")),
         "GET /ui/{kind}": _list_page_rights,
         f"GET /ui/{_IN_NAMESPACE}": partial(_job_or_object_rights, ["why", "history", "map"]),
         f"GET /ui/{_IN_NAMESPACE}/whatif": partial(_subresource_rights, ["why", "map", "whatif"]),
@@ -87,11 +104,11 @@ def access_rules() -> Mapping[str, AccessRule]:
     }
 
 
-def _static_rule(*rights: Right) -> AccessRule:
+def _rule_with_fixed_rights(*rights: Right) -> AccessRule:
     return lambda _: rights
 
 
-def _object_rules(resource: Resource) -> Iterator[tuple[str, AccessRule]]:
+def _routes_and_rules_of(resource: Resource) -> Iterator[tuple[str, AccessRule]]:
     kind = resource.kind
     for path in (resource.collection, resource.everywhere):
         yield f"GET {path}", partial(_list_or_watch_rights, kind)
@@ -127,12 +144,12 @@ def _subresource_rights(names: Sequence[str], request: Request) -> list[Right]:
     return _resource_rights(kind, "get", request, names)
 
 
-def _route_namespace_rights(route: str, request: Request) -> list[Right]:
+def _path_and_namespace_rights(route: str, request: Request) -> list[Right]:
     return [PathRight("get", f"{_API_ROOT}/{route}"), *_queried_namespace_rights(request)]
 
 
 def _queried_namespace_rights(request: Request) -> Iterator[Right]:
-    """Require each `namespace` parameter: an empty list for a hidden one would suggest that all is well."""
+    """Yield the right to list Pods for each `namespace` parameter, so a hidden one is refused."""
     return map(list_pods_right, filter(None, request.query_params.getlist("namespace")))
 
 
@@ -146,7 +163,7 @@ def _job_or_object_rights(names: Sequence[str], request: Request) -> list[Right]
 
 
 def _list_page_rights(request: Request) -> list[Right]:
-    """A namespaced kind needs no right to list: its page shows only the namespaces that the user sees."""
+    """Return the rights for a list page. A namespaced kind needs no `list`: its rows are filtered."""
     kind = find_kind(request.path_params["kind"])
     return (
         [_UI_RIGHT]

@@ -25,7 +25,7 @@ _OWN_PAGE: Final = re.compile(rf"(/clusters/[a-z0-9][a-z0-9.-]*)?{ROOT}(/\w[\w.%
 
 
 def _require_authority(request: Request) -> Authority:
-    """Raises NotFound on a server that asks for no token."""
+    """Return the server's token authenticator. Raises NotFound if it asks for no token."""
     authority = access_policy_of(request).authority
     if authority is None:
         raise unknown_route_error()
@@ -73,8 +73,8 @@ def is_ui_path(path: str) -> bool:
     return path in ("/", ROOT) or path.startswith(f"{ROOT}/")
 
 
-def refusal_page(request: Request, refusal: Refused) -> Response:
-    """Render the page that replaces a refused one: the reason, and the form for a token."""
+def render_access_denied_page(request: Request, refusal: Refused) -> Response:
+    """Render the reason for `refusal`, and the form for a token."""
     page = Links(request, None).to(quote(request.scope["path"].removeprefix(ROOT).rstrip("/")))
     query = request.scope["query_string"].decode(errors="replace")
     return _render_form(request, f"{page}?{query}" if query else page, refusal)

@@ -42,7 +42,7 @@ class BadTokenFile(GangerError):
 
 
 class _TokenEntry(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """An Account as the file has it."""
+    """One user in the token file, with the token and its rights."""
 
     user: _Name
     token: Annotated[str, Meta(min_length=16, pattern=r"^[!-~]+\Z")]
@@ -52,7 +52,7 @@ class _TokenEntry(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
     clusters: Annotated[frozenset[_Name], Meta(min_length=1)] = frozenset()
 
     def has_right(self, right: Right) -> bool:
-        reads = _is_read_only(right)
+        reads = _is_read_only_right(right)
         if not reads and not self.write:
             return False
         if _ALL in self.namespaces:
@@ -72,7 +72,7 @@ class _TokenList(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class TokenFile:
-    """The Authority in the file at `path`, for a server of `cluster`. Raises BadTokenFile.
+    """Authenticates by the tokens in the file at `path`, for a server of `cluster`. Raises BadTokenFile.
 
     A change of the file applies from the next request on. While the file is not valid, no token is accepted.
     """
@@ -82,11 +82,11 @@ class TokenFile:
         self._cluster = cluster
         self._now_us = now_us
         self._parsed: tuple[bytes | None, dict[bytes, _TokenEntry]] = (None, {})
-        self._load_entries()
+        self._entries_by_token_hash()
 
     def authenticate(self, token: str) -> Account:
         try:
-            entry = self._load_entries().get(_hash_token(token))
+            entry = self._entries_by_token_hash().get(_hash_token(token))
         except BadTokenFile as error:
             log.warning("%s", error)
             raise ServiceUnavailable("tokens cannot be checked now; see the server's log") from error
@@ -94,7 +94,7 @@ class TokenFile:
             raise Unauthorized
         return entry
 
-    def _load_entries(self) -> dict[bytes, _TokenEntry]:
+    def _entries_by_token_hash(self) -> dict[bytes, _TokenEntry]:
         last_content, entries = self._parsed
         try:
             content = self._path.read_bytes()
@@ -126,7 +126,7 @@ def _hash_token(token: str) -> bytes:
     return hashlib.sha256(token.encode()).digest()
 
 
-def _is_read_only(right: Right) -> bool:
+def _is_read_only_right(right: Right) -> bool:
     if isinstance(right, PathRight):
         return right.verb == "get" or right.path in READ_ONLY_POSTS
     return right.verb in ("get", "list", "watch") or right.subresource == "whatif"

@@ -19,7 +19,7 @@ from ganger.api.cluster_prefix import CLUSTER_KEY
 from ganger.api.clusters import Clusters, ServedCluster
 from ganger.api.errors import handle_ganger_error
 from ganger.api.kubernetes import writing
-from ganger.api.kubernetes.reading import View, get_object
+from ganger.api.kubernetes.reading import StateAndTime, get_object
 from ganger.api.kubernetes.resource import Resource, stored_resources
 from ganger.api.kubernetes.tables import TableFormat
 from ganger.api.kubernetes.unknown_fields import FieldValidation, parse_field_validation
@@ -53,7 +53,7 @@ class FastPath:
         await response(scope, receive, send)
 
     def _find_handler(self, scope: Scope) -> _Handler | None:
-        """The function that answers the request in `scope`; None if `app` has to."""
+        """Return the fast handler for a simple create or get; None for any other request."""
         if scope["type"] != "http" or scope["query_string"]:
             return None
         match = _PATH.fullmatch(scope["path"])
@@ -89,7 +89,7 @@ def _make_get_handler(
     served: ServedCluster, resource: Resource, namespace: str | None, name: str
 ) -> _Handler:
     def read() -> Response:
-        return json_reply(get_object(served.cluster, resource, namespace, name, View()))
+        return json_reply(get_object(served.cluster, resource, namespace, name, StateAndTime()))
 
     async def read_in_thread(_: Request) -> Response:
         return await run_in_threadpool(read)

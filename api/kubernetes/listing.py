@@ -82,7 +82,7 @@ def parse_field_selector(text: str, kind: str) -> FieldSelector:
 
 def matches_field_selector(selector: FieldSelector, manifest: Mapping[str, Any]) -> bool:
     """Whether the fields of `manifest` meet every requirement; a missing field counts as empty."""
-    return all(requirement.test(_field_value(manifest, requirement.key)) for requirement in selector)
+    return all(requirement.test(_field_value_as_text(manifest, requirement.key)) for requirement in selector)
 
 
 def required_field_value(selector: FieldSelector, key: str) -> str | None:
@@ -103,7 +103,7 @@ def _parse_field_requirement(part: str, text: str, kind: str) -> SelectorRequire
     )
 
 
-def _field_value(manifest: Mapping[str, Any], path: str) -> str:
+def _field_value_as_text(manifest: Mapping[str, Any], path: str) -> str:
     value: Any = manifest
     for name in _FIELD_ALIASES.get(path, path).split("."):
         value = value.get(name) if isinstance(value, Mapping) else None
@@ -114,7 +114,7 @@ def _field_value(manifest: Mapping[str, Any], path: str) -> str:
 
 @dataclass(frozen=True)
 class Selection:
-    """Objects of a kind; `namespace` None: of all namespaces."""
+    """The objects that a list request selects: kind, namespace (None: all), labels and fields."""
 
     kind: Kind
     namespace: str | None = None
@@ -132,7 +132,7 @@ class ContinueToken(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True)
 class ListPage:
-    """Objects by namespace and name as of `position`; `remaining` is None if it is unknown."""
+    """One page of a list, sorted by namespace and name, as of `position`. `remaining` None: unknown."""
 
     items: list[dict[str, Any]]
     position: int
@@ -141,7 +141,7 @@ class ListPage:
 
 
 def matches_selection(selection: Selection, shown: Mapping[str, Any]) -> bool:
-    """Whether `selection` has the object `shown`, which is of its kind."""
+    """Return whether the manifest `shown` matches the namespace and both selectors."""
     metadata = shown["metadata"]
     return (
         selection.namespace in (None, metadata.get("namespace"))
@@ -155,7 +155,7 @@ def encode_continue_token(resume: ContinueToken) -> str:
 
 
 def decode_continue_token(token: str) -> ContinueToken:
-    """Raises BadRequest for any text that is not from `encode_continue_token`."""
+    """Decode a list's `continue` token. Raises BadRequest if it is malformed."""
     try:
         return msgspec.json.decode(
             base64.urlsafe_b64decode(token + "=" * (-len(token) % 4)), type=ContinueToken
@@ -177,7 +177,7 @@ def list_objects(
     if now is None:
         now = cluster.clock.now() if state is None else state.at
     after = "" if resume is None else resume.key
-    records, counts, position = _candidate_records(cluster, selection, state, now, after)
+    records, counts, position = _snapshot_candidate_records(cluster, selection, state, now, after)
     shown = _selected_manifests(cluster, selection, records, counts)
     if limit is None:
         return ListPage(list(shown), position)
@@ -192,10 +192,10 @@ def list_objects(
     )
 
 
-def _candidate_records(
+def _snapshot_candidate_records(
     cluster: Cluster, selection: Selection, state: State | None, now: int, after: str
 ) -> tuple[list[Visible], Mapping[str, BudgetCounts], int]:
-    """Copies of the records that may be selected, their counts, and the position that both are as of.
+    """Return copies of the records that may match, their PDB counts, and the log position.
 
     Copies, so that the worker need not wait while their manifests are read.
     """

@@ -16,7 +16,7 @@ import msgspec
 
 from ganger.api.bodies import MEDIA_TYPES
 from ganger.api.kubernetes.patches import JSON_PATCH, MERGE_PATCH
-from ganger.api.kubernetes.resource import Resource, all_resources
+from ganger.api.kubernetes.resource import Resource, stored_and_event_resources
 from ganger.domain.log.scheduler_version import VERSION
 
 ROOT = "/openapi/v3"
@@ -79,7 +79,7 @@ def v3_document(path: str) -> dict[str, Any] | None:
 @cache
 def _v3_documents_by_path() -> dict[str, dict[str, Any]]:
     served: dict[str, list[Resource]] = {}
-    for resource in all_resources():
+    for resource in stored_and_event_resources():
         served.setdefault(resource.root.removeprefix("/"), []).append(resource)
     return {path: _build_v3_document(resources) for path, resources in served.items()}
 
@@ -94,13 +94,12 @@ def _build_v3_document(served: list[Resource]) -> dict[str, Any]:
         "openapi": "3.0.0",
         "info": {"title": "ganger", "version": VERSION},
         "paths": paths,
-        "components": {"schemas": {_schema_name(each): _resource_schema(each) for each in served}},
+        "components": {"schemas": {_openapi_schema_name(each): _resource_schema(each) for each in served}},
     }
 
 
 @cache
 def v2_document() -> dict[str, Any]:
-    """Return the one OpenAPI 2 document, for all API groups."""
     documents = list(_v3_documents_by_path().values())
     paths = {path: operations for each in documents for path, operations in each["paths"].items()}
     return {
@@ -161,7 +160,7 @@ def _operation_parameters(resource: Resource, verb: str) -> Iterator[dict[str, A
         yield {"name": name, "in": "query", "schema": {"type": "string"}}
 
 
-def _schema_name(resource: Resource) -> str:
+def _openapi_schema_name(resource: Resource) -> str:
     group = resource.kind.group.partition(".")[0] or "core"
     return f"io.k8s.api.{group}.{resource.version}.{resource.kind.name}"
 

@@ -37,7 +37,7 @@ Change: TypeAlias = Callable[[dict[str, Any]], Any]
 
 @dataclass(frozen=True)
 class Patch:
-    """A patch: its text, and the change that it makes."""
+    """A parsed PATCH body: its text, and the function that applies it."""
 
     text: str
     change: Change
@@ -80,7 +80,7 @@ def apply_merge_patch(current: Any, patch: Any) -> Any:
 
 
 def _parse_json_patch(patch: Any) -> Change:
-    """The change that a JSON patch makes. Raises BadRequest if it is not a list of operations."""
+    """Return a function that applies the JSON patch. Raises BadRequest if it is malformed."""
     if not isinstance(patch, list):
         raise BadRequest("error decoding patch: it must be a list of operations")
     if len(patch) > MAX_OPERATIONS:

@@ -71,27 +71,27 @@ class ListQuery(GetQuery, Selectors):
     )
 
 
-class View(NamedTuple):
+class StateAndTime(NamedTuple):
     """The State that a request reads, and the time at which it looks (microseconds); None: the present."""
 
     state: State | None = None
     now: int | None = None
 
 
-def resolve_view(cluster: Cluster, query: GetQuery) -> View:
-    """The view that `query` selects. Raises Expired for a position in the future, BadRequest."""
+def resolve_state_and_time(cluster: Cluster, query: GetQuery) -> StateAndTime:
+    """Return the State and time that `query` asks for. Raises BadRequest, or Expired for the future."""
     if isinstance(query, ListQuery) and query.resume:
         resume = decode_continue_token(query.resume)
-        return View(cluster.state_at(resume.position), resume.now)
+        return StateAndTime(cluster.state_at(resume.position), resume.now)
     exact = isinstance(query, ListQuery) and query.resource_version_match == "Exact"
     then = requested_moment(cluster, query.at, query.resource_version, exact=exact)
-    return View() if then is None else View(cluster.state_at(then.position), then.now)
+    return StateAndTime() if then is None else StateAndTime(cluster.state_at(then.position), then.now)
 
 
 def get_object(
-    cluster: Cluster, resource: Resource, namespace: str | None, name: str, view: View
+    cluster: Cluster, resource: Resource, namespace: str | None, name: str, view: StateAndTime
 ) -> dict[str, Any]:
-    """The object as it is in `view`. Raises NotFound."""
+    """Return the object's manifest, now or in the past State of `view`. Raises NotFound."""
     kind, key = resource.kind, resource.kind.key_of(namespace, name)
     if view.state is not None:
         shown = cluster.get_object(kind, key, view.state, view.now)
@@ -105,7 +105,7 @@ def get_object(
 
 
 def list_response_body(
-    cluster: Cluster, resource: Resource, namespace: str | None, query: ListQuery, view: View
+    cluster: Cluster, resource: Resource, namespace: str | None, query: ListQuery, view: StateAndTime
 ) -> dict[str, Any]:
     """A `PodList` or the like of what is in `view`. Raises BadRequest."""
     selection = parse_selection(resource, namespace, query)
@@ -117,7 +117,7 @@ def list_response_body(
 
 
 def parse_selection(resource: Resource, namespace: str | None, query: Selectors) -> Selection:
-    """The selection of `query`. Raises BadRequest."""
+    """Parse the label and field selectors of `query`. Raises BadRequest."""
     return Selection(
         kind=resource.kind,
         namespace=namespace,
@@ -127,7 +127,6 @@ def parse_selection(resource: Resource, namespace: str | None, query: Selectors)
 
 
 def page_to_list_body(page: ListPage, resource: Resource) -> dict[str, Any]:
-    """A `PodList` or the like with the objects of `page`."""
     return {
         "kind": f"{resource.kind.name}List",
         "apiVersion": resource.api_version,
@@ -147,14 +146,14 @@ def requested_moment(
     if version in (None, "", "0"):
         return None
     assert version is not None
-    position = parse_position(version)
+    position = parse_resource_version(version)
     if exact:
         return parse_moment(cluster, version)
     check_not_future(cluster, position, "resourceVersion")
     return None
 
 
-def parse_position(text: str, field: str = "resourceVersion") -> int:
+def parse_resource_version(text: str, field: str = "resourceVersion") -> int:
     """Parse `text`, the value of `field`. Raises BadRequest if it is no position."""
     if not (text.isascii() and text.isdecimal()):
         raise bad_value_error(field, text, "must be a position of the event log")
@@ -176,15 +175,15 @@ def validate_list_options(query: ListQuery) -> None:
     if match := query.resource_version_match:
         if not query.resource_version:
             errors.append(
-                _version_match_fault("resourceVersionMatch is forbidden unless resourceVersion is provided")
+                _version_match_error("resourceVersionMatch is forbidden unless resourceVersion is provided")
             )
         if query.resume:
-            errors.append(_version_match_fault("resourceVersionMatch is forbidden when continue is provided"))
+            errors.append(_version_match_error("resourceVersionMatch is forbidden when continue is provided"))
         if match not in (_EXACT, _NOT_OLDER_THAN):
             errors.append(faults.not_supported("resourceVersionMatch", match, [_EXACT, _NOT_OLDER_THAN, ""]))
         if match == _EXACT and query.resource_version == "0":
             errors.append(
-                _version_match_fault('resourceVersionMatch "exact" is forbidden for resourceVersion "0"')
+                _version_match_error('resourceVersionMatch "exact" is forbidden for resourceVersion "0"')
             )
     if query.send_initial_events is not None:
         errors.append(faults.forbidden("sendInitialEvents", "sendInitialEvents is forbidden for list"))
@@ -199,13 +198,13 @@ def validate_watch_options(query: ListQuery) -> None:
     match = query.resource_version_match or ""
     if query.send_initial_events is not None and match != _NOT_OLDER_THAN:
         errors.append(
-            _version_match_fault(
+            _version_match_error(
                 f"sendInitialEvents requires setting resourceVersionMatch to {_NOT_OLDER_THAN}"
             )
         )
     if match and query.send_initial_events is None:
         errors.append(
-            _version_match_fault(
+            _version_match_error(
                 "resourceVersionMatch is forbidden for watch unless sendInitialEvents is provided"
             )
         )
@@ -214,7 +213,7 @@ def validate_watch_options(query: ListQuery) -> None:
     _raise_if_invalid(errors)
 
 
-def _version_match_fault(detail: str) -> FieldError:
+def _version_match_error(detail: str) -> FieldError:
     return faults.forbidden("resourceVersionMatch", detail)
 
 

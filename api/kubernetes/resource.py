@@ -52,7 +52,6 @@ class Resource:
         self.has_status = kind in _WITH_STATUS
 
     def with_type_meta(self, manifest: Mapping[str, Any]) -> dict[str, Any]:
-        """`manifest` with the kind and version of this resource."""
         return {**manifest, "kind": self.kind.name, "apiVersion": self.api_version}
 
 
@@ -70,8 +69,7 @@ GROUP_EVENTS = Resource(EVENT_OF_GROUP, EVENT_OF_GROUP.version, verbs=_READ_VERB
 """Kubernetes Events in the newer API, `events.k8s.io`."""
 
 
-def all_resources() -> Iterator[Resource]:
-    """All resources, with Events."""
+def stored_and_event_resources() -> Iterator[Resource]:
     yield from stored_resources()
     yield CORE_EVENTS
     yield GROUP_EVENTS

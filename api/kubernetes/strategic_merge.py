@@ -113,7 +113,7 @@ _PLAIN: Final = MergeRule()
 
 
 def strategic_merge(current: Mapping[str, Any], patch: Mapping[str, Any], rules: Rules) -> dict[str, Any]:
-    """`current` after `patch`; both stay as they are. Raises BadRequest."""
+    """Return a copy of `current` with the strategic merge `patch` applied. Raises BadRequest."""
     match patch.get(_DIRECTIVE, "merge"):
         case "delete":
             return {}
@@ -129,7 +129,7 @@ def strategic_merge(current: Mapping[str, Any], patch: Mapping[str, Any], rules:
         if name in patch and patch[name] is None:
             merged.pop(name, None)
         elif isinstance(merged.get(name), list):
-            merged[name] = _patched_list(name, merged[name], patch, rule)
+            merged[name] = _patch_list_with_directives(name, merged[name], patch, rule)
         elif name in patch:
             merged[name] = _patched_value(merged.get(name), patch[name], rule)
     return merged
@@ -160,8 +160,10 @@ def _patched_value(current: Any, value: Any, rule: MergeRule) -> Any:
     return _without_directives(value)
 
 
-def _patched_list(name: str, current: list[Any], patch: Mapping[str, Any], rule: MergeRule) -> Any:
-    """The list `name`, whose value is `current`, after the patch of the object that it is in."""
+def _patch_list_with_directives(
+    name: str, current: list[Any], patch: Mapping[str, Any], rule: MergeRule
+) -> Any:
+    """Apply the deletions, merges and element order that `patch` has for the list field `name`."""
     gone = _require_scalar_list(patch.get(_DELETE + name, []), "invalid patch format of primitive list")
     merged: Any = [item for item in current if isinstance(item, Mapping | list) or item not in gone]
     if name in patch:
@@ -195,17 +197,17 @@ def _merge_items_by_key(current: list[Any], items: list[Any], rule: MergeRule) -
             case None:
                 changes.append(item)
             case "delete":
-                gone.append(_merge_key(item, rule))
+                gone.append(_require_merge_key(item, rule))
             case "replace":
                 replaced = True
             case other:
                 raise _unknown_directive_error(other, item)
     if replaced:
         return [_without_directives(item) for item in changes]
-    merged = [item for item in current if _key_or_none(item, rule) not in gone]
-    places = _first_indexes(_key_or_none(item, rule) for item in merged)
+    merged = [item for item in current if _merge_key_or_none(item, rule) not in gone]
+    places = _first_index_by_key(_merge_key_or_none(item, rule) for item in merged)
     for item in changes:
-        place = places.setdefault(_merge_key(item, rule), len(merged))
+        place = places.setdefault(_require_merge_key(item, rule), len(merged))
         if place == len(merged):
             merged.append(_without_directives(item))
         else:
@@ -221,35 +223,34 @@ def _apply_element_order(
     An item in `order` and one that is not retain the order that they had `before`; if the first is new, it
     comes last.
     """
-    wanted = _first_indexes(_merge_key(item, rule) for item in order)
-    was = _first_indexes(_key_or_none(item, rule) for item in before)
-    listed = [item for item in merged if _key_or_none(item, rule) in wanted]
-    listed.sort(key=lambda item: wanted[_key_or_none(item, rule)])
-    others = [item for item in merged if _key_or_none(item, rule) not in wanted]
+    wanted = _first_index_by_key(_require_merge_key(item, rule) for item in order)
+    was = _first_index_by_key(_merge_key_or_none(item, rule) for item in before)
+    listed = [item for item in merged if _merge_key_or_none(item, rule) in wanted]
+    listed.sort(key=lambda item: wanted[_merge_key_or_none(item, rule)])
+    others = [item for item in merged if _merge_key_or_none(item, rule) not in wanted]
     result = []
     while listed and others:
-        place, other = (was.get(_key_or_none(each[0], rule)) for each in (listed, others))
+        place, other = (was.get(_merge_key_or_none(each[0], rule)) for each in (listed, others))
         first = place is not None and other is not None and place < other
         result.append((listed if first else others).pop(0))
     return result + listed + others
 
 
-def _first_indexes(identities: Iterable[Hashable]) -> dict[Hashable, int]:
+def _first_index_by_key(identities: Iterable[Hashable]) -> dict[Hashable, int]:
     found: dict[Hashable, int] = {}
     for place, identity in enumerate(identities):
         found.setdefault(identity, place)
     return found
 
 
-def _merge_key(item: Any, rule: MergeRule) -> Hashable:
-    """The merge key of `item` in a patch. Raises BadRequest if it has none."""
-    identity = _key_or_none(item, rule)
+def _require_merge_key(item: Any, rule: MergeRule) -> Hashable:
+    identity = _merge_key_or_none(item, rule)
     if identity is None:
         raise BadRequest(f"map: {item} does not contain declared merge key: {rule.key}")
     return identity
 
 
-def _key_or_none(item: Any, rule: MergeRule) -> Hashable:
+def _merge_key_or_none(item: Any, rule: MergeRule) -> Hashable:
     if rule.key is not None:
         item = item.get(rule.key) if isinstance(item, Mapping) else None
     return item if isinstance(item, Hashable) else None
@@ -270,7 +271,7 @@ def _without_directives(value: Any) -> Any:
             if inner is not None and not _is_directive(name)
         }
     if isinstance(value, list):
-        return [_without_directives(item) for item in value if not _is_deletion(item)]
+        return [_without_directives(item) for item in value if not _is_delete_or_replace_item(item)]
     return value
 
 
@@ -278,7 +279,7 @@ def _is_directive(name: str) -> bool:
     return name in (_DIRECTIVE, _RETAIN_KEYS) or name.startswith((_ORDER, _DELETE))
 
 
-def _is_deletion(item: Any) -> bool:
+def _is_delete_or_replace_item(item: Any) -> bool:
     return isinstance(item, Mapping) and item.get(_DIRECTIVE) in ("delete", "replace")
 
 

@@ -9,7 +9,7 @@ from typing import Any, Final
 from fastapi import Request
 from fastapi.responses import Response
 
-from ganger.api.kubernetes.reading import View
+from ganger.api.kubernetes.reading import StateAndTime
 from ganger.api.kubernetes.resource import Resource
 from ganger.api.replies import json_reply
 from ganger.domain.kube.kinds import Kind
@@ -32,13 +32,13 @@ class TableFormat:
         self._include = request.query_params.get("includeObject", "Metadata")
 
     def object_reply(
-        self, cluster: Cluster, resource: Resource, shown: dict[str, Any], view: View
+        self, cluster: Cluster, resource: Resource, shown: dict[str, Any], view: StateAndTime
     ) -> Response:
         """Respond with one object of `view`, as a table if the client wants one."""
         return json_reply(self.one_row_tables(cluster, resource, [shown], view)[0] if self.wanted else shown)
 
     def list_reply(
-        self, cluster: Cluster, resource: Resource, listed: dict[str, Any], view: View
+        self, cluster: Cluster, resource: Resource, listed: dict[str, Any], view: StateAndTime
     ) -> Response:
         """Respond with a list of objects of `view`, as a table if the client wants one."""
         if not self.wanted:
@@ -48,7 +48,7 @@ class TableFormat:
         )
 
     def one_row_tables(
-        self, cluster: Cluster, resource: Resource, objects: Sequence[Shown], view: View
+        self, cluster: Cluster, resource: Resource, objects: Sequence[Shown], view: StateAndTime
     ) -> list[dict[str, Any]]:
         """For each object a table with one row, which has the version of the object."""
         table = self._build_table(cluster, resource, objects, view)
@@ -59,9 +59,9 @@ class TableFormat:
         ]
 
     def _build_table(
-        self, cluster: Cluster, resource: Resource, objects: Sequence[Shown], view: View
+        self, cluster: Cluster, resource: Resource, objects: Sequence[Shown], view: StateAndTime
     ) -> dict[str, Any]:
-        facts = _table_facts(cluster, resource.kind, objects, view)
+        facts = _state_values_for_columns(cluster, resource.kind, objects, view)
         table = build_table(resource.kind.name, objects, facts)
         return {
             "kind": "Table",
@@ -69,12 +69,12 @@ class TableFormat:
             "metadata": {},
             "columnDefinitions": list(map(_column_definition, table.headers)),
             "rows": [
-                {"cells": cells, **self._included_object(shown)}
+                {"cells": cells, **self._row_object_field(shown)}
                 for shown, cells in zip(objects, table.rows, strict=True)
             ],
         }
 
-    def _included_object(self, shown: Shown) -> dict[str, Any]:
+    def _row_object_field(self, shown: Shown) -> dict[str, Any]:
         match self._include:
             case "None":
                 return {}
@@ -85,7 +85,9 @@ class TableFormat:
                 return {"object": {"kind": kind, "apiVersion": _META, "metadata": shown["metadata"]}}
 
 
-def _table_facts(cluster: Cluster, kind: Kind, objects: Sequence[Shown], view: View) -> TableFacts:
+def _state_values_for_columns(
+    cluster: Cluster, kind: Kind, objects: Sequence[Shown], view: StateAndTime
+) -> TableFacts:
     now = cluster.clock.now() if view.now is None else view.now
     if not needs_table_facts(kind):
         return TableFacts(now)

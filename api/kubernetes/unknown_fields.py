@@ -28,7 +28,9 @@ class FieldValidation:
     mode: str
     patch: str | None = None
 
-    def check(self, manifest: Mapping[str, Any], before: Mapping[str, Any] | None = None) -> None:
+    def reject_unknown_if_strict(
+        self, manifest: Mapping[str, Any], before: Mapping[str, Any] | None = None
+    ) -> None:
         """With `Strict`, raise BadRequest, or Invalid for a patch, if `manifest` has unknown fields.
 
         Those that the object had `before` the patch do not count.

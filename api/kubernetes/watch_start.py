@@ -9,8 +9,8 @@ from ganger.api.clusters import ServedCluster
 from ganger.api.kubernetes.listing import list_objects
 from ganger.api.kubernetes.reading import (
     ListQuery,
-    View,
-    parse_position,
+    StateAndTime,
+    parse_resource_version,
     parse_selection,
     validate_watch_options,
 )
@@ -52,11 +52,11 @@ def watch_reply(
         timeout_s=query.timeout_seconds or DEFAULT_TIMEOUT_S,
         form=_table_converter(served, resource, tables) if tables.wanted else None,
     )
-    position = parse_position(query.resource_version or "0")
+    position = parse_resource_version(query.resource_version or "0")
     try:
         check_not_future(served.cluster, position, "resourceVersion")
         if _sends_initial_events(query, position):
-            first, position = _initial_events(served, wanted, query)
+            first, position = _initial_events_and_position(served, wanted, query)
         else:
             first, position = b"", _start_position(served.cluster, position)
     except Expired as error:
@@ -76,7 +76,7 @@ async def _stream_watch_lines(
 
 
 def _table_converter(served: ServedCluster, resource: Resource, tables: TableFormat) -> Form:
-    return lambda objects: tables.one_row_tables(served.cluster, resource, objects, View())
+    return lambda objects: tables.one_row_tables(served.cluster, resource, objects, StateAndTime())
 
 
 def _sends_initial_events(query: ListQuery, position: int) -> bool:
@@ -87,14 +87,14 @@ def _sends_initial_events(query: ListQuery, position: int) -> bool:
 
 def _start_position(cluster: Cluster, position: int) -> int:
     """The position after which the watch begins; 0 means now. Raises Expired if the log begins later."""
-    oldest = cluster.log.begins_after()
+    oldest = cluster.log.position_before_start()
     if 0 < position < oldest:
         raise version_too_old_error(position, oldest)
     return position or cluster.log.head().position
 
 
-def _initial_events(served: ServedCluster, wanted: Watch, query: ListQuery) -> tuple[bytes, int]:
-    """All objects as ADDED, and the position that they are as of."""
+def _initial_events_and_position(served: ServedCluster, wanted: Watch, query: ListQuery) -> tuple[bytes, int]:
+    """Encode an ADDED event for each object, and return them with the list's position."""
     page = list_objects(served.cluster, wanted.selection)
     lines = encode_watch_events([("ADDED", manifest) for manifest in page.items], wanted)
     if query.send_initial_events and wanted.bookmarks:

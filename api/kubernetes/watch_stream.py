@@ -16,7 +16,7 @@ from starlette.concurrency import run_in_threadpool
 
 from ganger.api.kubernetes.listing import Selection, matches_selection
 from ganger.api.kubernetes.resource import Resource
-from ganger.api.log_stream import RETRY_S, TRANSIENT_ERRORS, Tail
+from ganger.api.log_stream import RETRY_S, TRANSIENT_ERRORS, LogGrowthWaiter
 from ganger.domain.errors import Expired, GangerError
 from ganger.history.changes import ChangeReader, ObjectVersions
 from ganger.store.errors import StoreWentBack
@@ -41,10 +41,10 @@ INITIAL_EVENTS_END: Final = "k8s.io/initial-events-end"
 _encode = msgspec.json.Encoder().encode
 
 
-class Broadcast:
+class WatchBroadcaster:
     """The newest changes of a cluster, read once for all clients; for one event loop."""
 
-    def __init__(self, cluster: Cluster, tail: Tail) -> None:
+    def __init__(self, cluster: Cluster, tail: LogGrowthWaiter) -> None:
         self._cluster = cluster
         self._seen = cluster.log.seen
         self._tail = tail
@@ -61,14 +61,14 @@ class Broadcast:
     ) -> AsyncGenerator["ChangeBatch"]:
         """The changes after `position`, until the time `until` of the event loop or the end of the server.
 
-        Without changes there is an empty Progress every `every_s` seconds. Raises Expired if changes are
+        Without changes there is an empty ChangeBatch every `every_s` seconds. Raises Expired if changes are
         missing, at once or later if the client is too slow. While the store cannot be read, it waits.
         """
         while not self._tail.closed:
             try:
                 async with aclosing(self._follow_until_error(position, every_s, until)) as progresses:
                     async for progress in progresses:
-                        self._seen.raise_if_lost()
+                        self._seen.raise_if_rewound()
                         position = progress.position
                         yield progress
                 break
@@ -88,7 +88,7 @@ class Broadcast:
                 if self._changes is None:
                     await self._await_shared_read(position)
                 if position < self._begins:
-                    async for progress in self._catch_up(position):
+                    async for progress in self._read_older_changes_from_log(position):
                         position = progress.position
                         yield progress
                 elif position < self._ends:
@@ -139,10 +139,10 @@ class Broadcast:
             del self._kept[:first]
 
     def _open_reader(self, position: int) -> ChangeReader:
-        """A reader at `position`, but not far from the head: no client should wait for one far behind."""
+        """Open a reader at `position`, but at most a page behind the head, so no client waits long."""
         return ChangeReader(self._cluster, max(position, self._cluster.log.head().position - PAGE))
 
-    async def _catch_up(self, position: int) -> AsyncGenerator["ChangeBatch"]:
+    async def _read_older_changes_from_log(self, position: int) -> AsyncGenerator["ChangeBatch"]:
         if self._behind >= MAX_LAGGING_CLIENTS:
             raise version_too_old_error(position, self._begins)
         self._behind += 1
@@ -163,7 +163,6 @@ class ChangeBatch(msgspec.Struct, frozen=True):
 
 
 def version_too_old_error(position: int, oldest: int) -> Expired:
-    """The refusal of a `position` that is too old, with Kubernetes' text."""
     return Expired(f"too old resource version: {position} ({oldest})")
 
 
@@ -187,7 +186,9 @@ class Watch(msgspec.Struct, frozen=True, kw_only=True):
     form: Form | None = None
 
 
-async def watch_event_lines(broadcast: Broadcast, wanted: Watch, position: int) -> AsyncGenerator[bytes]:
+async def watch_event_lines(
+    broadcast: WatchBroadcaster, wanted: Watch, position: int
+) -> AsyncGenerator[bytes]:
     """A line for each change after `position`, until the time is up. An error is the last line."""
     now = asyncio.get_running_loop().time
     until, due = now() + wanted.timeout_s, now() + BOOKMARK_S
@@ -237,7 +238,6 @@ def encode_bookmark(resource: Resource, position: int, annotations: Mapping[str,
 
 
 def encode_watch_error(error: GangerError) -> bytes:
-    """The last line of a watch that ends with `error`."""
     return _encode_event("ERROR", status_body(error))
 
 
@@ -246,5 +246,4 @@ def _encode_event(kind: str, shown: Mapping[str, Any]) -> bytes:
 
 
 def _with_resource_version(manifest: Mapping[str, Any], position: int) -> dict[str, Any]:
-    """A deleted object as it last was, with the position of the deletion as its version."""
     return {**manifest, "metadata": {**manifest["metadata"], "resourceVersion": str(position)}}

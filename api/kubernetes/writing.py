@@ -82,24 +82,24 @@ class DeleteRequest:
         return batch.delete(self._kind, self._key, grace=self._grace)
 
     @property
-    def _name(self) -> str:
+    def _object_name(self) -> str:
         return self._key.rpartition("/")[2]
 
     def _check_preconditions(self, uid: str, version: str | None) -> None:
         wanted = self._preconditions
         if wanted.uid is not None and wanted.uid != uid:
             why = f"Precondition failed: UID in precondition: {wanted.uid}, UID in object meta: {uid}"
-            raise conflict_error(self._kind, self._name, why)
+            raise conflict_error(self._kind, self._object_name, why)
         if wanted.resource_version is not None and wanted.resource_version != version:
             why = (
                 f"the ResourceVersion in the precondition ({wanted.resource_version}) does not match the"
                 f" ResourceVersion in record ({version}). The object might have been modified"
             )
-            raise conflict_error(self._kind, self._name, why)
+            raise conflict_error(self._kind, self._object_name, why)
 
 
 def deleted_object_body(resource: Resource, before: Mapping[str, Any]) -> dict[str, Any]:
-    """The answer if the object is gone at once: a Pod as it was, else a Status."""
+    """Return the response body for an immediate deletion: a Pod as it was, else a Status."""
     kind = resource.kind
     if kind is POD:
         return resource.with_type_meta(before)
@@ -124,11 +124,11 @@ async def create(
 ) -> Response:
     """Create an object; the answer is 201 with the object. Raises a Refused."""
     resource = unknown.resource
-    unknown.check(manifest)
+    unknown.reject_unknown_if_strict(manifest)
     answer = await _submit_request(
         served,
         lambda batch: unknown.filter_warnings(batch.create(manifest, namespace=namespace)),
-        about=_subject_of(resource, namespace, manifest_name(manifest)),
+        about=_kind_namespace_name(resource, namespace, manifest_name(manifest)),
         dry_run=dry_run,
     )
     return _object_response(resource, answer, code=201)
@@ -148,7 +148,7 @@ async def replace(
     resource = unknown.resource
     replacing = ReplaceRequest(namespace, name, change, unknown, status=status)
     answer = await _submit_request(
-        served, replacing, about=_subject_of(resource, namespace, name), dry_run=dry_run
+        served, replacing, about=_kind_namespace_name(resource, namespace, name), dry_run=dry_run
     )
     if answer.shown is None:  # it was deleted with its last finalizer
         return json_reply(resource.with_type_meta(replacing.manifest), warnings=answer.outcome.warnings)
@@ -180,7 +180,7 @@ async def delete(
         kind, kind.key_of(namespace, name), grace=grace, preconditions=options.preconditions
     )
     answer = await _submit_request(
-        served, deletion, about=_subject_of(resource, namespace, name), dry_run=dry_run
+        served, deletion, about=_kind_namespace_name(resource, namespace, name), dry_run=dry_run
     )
     if answer.shown is None:
         return json_reply(deleted_object_body(resource, deletion.before))
@@ -233,7 +233,7 @@ def _object_response(resource: Resource, answer: RequestReply, code: int = 200) 
     return json_reply(resource.with_type_meta(answer.shown), code=code, warnings=answer.outcome.warnings)
 
 
-def _subject_of(resource: Resource, namespace: str | None, name: str | None) -> str | None:
+def _kind_namespace_name(resource: Resource, namespace: str | None, name: str | None) -> str | None:
     return None if name is None else f"{resource.kind.name}/{resource.kind.key_of(namespace, name)}"
 
 
@@ -265,41 +265,42 @@ class ReplaceRequest:
         if not isinstance(changed, dict):
             raise BadRequest("error decoding patch: the result is not an object")
         ensure_type_meta(changed, kind, self._resource.api_version)
-        _check_name(changed, self._name)
-        self._unknown.check(changed, None if self._unknown.patch is None else current.stored)
-        manifest = _with_status_as_stored(changed, current)
+        _check_name_matches_url(changed, self._name)
+        self._unknown.reject_unknown_if_strict(
+            changed, None if self._unknown.patch is None else current.stored
+        )
+        manifest = _without_computed_status(changed, current)
         replace = batch.replace_status if self._status else batch.replace
         outcome = replace(manifest, namespace=self._namespace)
         self.manifest, self.version = manifest, current.shown["metadata"].get("resourceVersion")
         return self._unknown.filter_warnings(outcome)
 
 
-def replacement_change(manifest: dict[str, Any], name: str) -> Change:
-    """The change that replaces any object by `manifest`. Raises BadRequest if its name is not `name`."""
-    _check_name(manifest, name)
+def make_put_transform(manifest: dict[str, Any], name: str) -> Change:
+    """Return a function that maps any object to `manifest`. Raises BadRequest for another `name`."""
+    _check_name_matches_url(manifest, name)
     return lambda _: manifest
 
 
-def _check_name(manifest: Mapping[str, Any], name: str) -> None:
-    """Raise BadRequest if `manifest` has another name than the path."""
-    found = manifest_name(manifest)
-    if not found:
+def _check_name_matches_url(manifest: Mapping[str, Any], name: str) -> None:
+    in_body = manifest_name(manifest)
+    if not in_body:
         raise BadRequest(
             f"the name of the object ({name} based on URL) was undeterminable: name must be provided"
         )
-    if found != name:
-        raise BadRequest(f"the name of the object ({found}) does not match the name on the URL ({name})")
+    if in_body != name:
+        raise BadRequest(f"the name of the object ({in_body}) does not match the name on the URL ({name})")
 
 
 def manifest_name(manifest: Mapping[str, Any]) -> str | None:
-    """The name; None if there is none or it is not a text, which admission refuses."""
+    """Return `metadata.name`; None if it is missing or not a string."""
     metadata = manifest.get("metadata")
     name = metadata.get("name") if isinstance(metadata, Mapping) else None
     return name if isinstance(name, str) and name else None
 
 
-def _with_status_as_stored(manifest: Mapping[str, Any], current: ObjectRead) -> dict[str, Any]:
-    """`manifest`, which a client made from an object that it read, without what ganger adds to the status.
+def _without_computed_status(manifest: Mapping[str, Any], current: ObjectRead) -> dict[str, Any]:
+    """Return a client's `manifest` without the status fields that ganger adds when it is read.
 
     That is computed from the log and must not be stored. Otherwise a request that changes nothing would be a
     change.
@@ -312,13 +313,13 @@ def _with_status_as_stored(manifest: Mapping[str, Any], current: ObjectRead) -> 
         return {**without, "status": current.stored["status"]} if "status" in current.stored else without
     stored = current.stored.get("status") or {}
     changed = {
-        name: _drop_computed_items(given, before.get(name), stored.get(name))
+        name: _drop_computed_status_items(given, before.get(name), stored.get(name))
         for name, given in status.items()
     }
     return {**manifest, "status": changed}
 
 
-def _drop_computed_items(value: Any, shown: Any, stored: Any) -> Any:
+def _drop_computed_status_items(value: Any, shown: Any, stored: Any) -> Any:
     """Return `value`, of a field of the status, without the items that are `shown` but not `stored`."""
     if not isinstance(value, list) or not isinstance(shown, list):
         return value

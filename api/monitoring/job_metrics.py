@@ -62,7 +62,7 @@ _BUSY_SHARE: Final = 0.05
 
 
 class _GpuTotals(NamedTuple):
-    """`allocated` and `waiting` have the namespaces whose jobs have or want GPUs."""
+    """A cluster's allocatable GPUs, and its allocated and waiting GPUs by namespace."""
 
     allocatable: Gpus
     allocated: Counter[str]
@@ -77,7 +77,7 @@ class _WaitHistogram(NamedTuple):
 
 
 class GpuUsage:
-    """Follows `cluster`. One thread may `update` it while others read `gpus` and `waits`."""
+    """Tracks a cluster's GPU totals and job waits. One thread may `update` it while others read."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
@@ -102,14 +102,16 @@ class GpuUsage:
         from ganger.report.tracker import JobTracker  # slow to import
 
         log = self.cluster.log
-        after, head = max(self._position, log.begins_after()), log.head().position
+        after, head = max(self._position, log.position_before_start()), log.head().position
         if log is not self._log or head - after > _MAX_NEW_EVENTS:  # it is another log if the store went back
             after = head
         if self._tracker is None or (log, after) != (self._log, self._position):
             self._tracker, self._on_nodes = JobTracker(self.cluster, self.cluster.state_at(after)), {}
-            rows, known = self._tracker.open_rows(), set(self._counted.values())
+            rows, counted_keys = self._tracker.open_rows(), set(self._counted.values())
             self._counted = {
-                row.id: _job_key(row) for row in rows if row.started is not None or _job_key(row) in known
+                row.id: _job_key(row)
+                for row in rows
+                if row.started is not None or _job_key(row) in counted_keys
             }
         elif after == head:
             return
@@ -117,19 +119,19 @@ class GpuUsage:
             EVENT_READER.decode_event(each.type, each.line) for each in log.read(after, head)
         )
         (closed, steps), rows = self._tracker.pop_closed_rows(), self._tracker.open_rows()
-        self._record_waits([*closed, *rows])
+        self._add_waits_to_histogram([*closed, *rows])
         self._counted = {row.id: self._counted[row.id] for row in rows if row.id in self._counted}
         on_nodes = self._on_nodes | {step.node: step.gpus for step in steps}
         self._on_nodes = {node: gpus for node, gpus in on_nodes.items() if gpus}
         gpus = _GpuTotals(sum(on_nodes.values()), Counter(), Counter())
         for row in with_claims_divided(rows):
-            allocated, waiting = _current_gpus(row.allocated), _current_gpus(row.waiting)
+            allocated, waiting = _gpus_of_open_periods(row.allocated), _gpus_of_open_periods(row.waiting)
             if allocated or waiting:
                 gpus.allocated[row.namespace] += allocated
                 gpus.waiting[row.namespace] += waiting
         self.gpus, self._log, self._position = gpus, log, head
 
-    def _record_waits(self, rows: Iterable[JobRow]) -> None:
+    def _add_waits_to_histogram(self, rows: Iterable[JobRow]) -> None:
         counts, sum_us = list(self.waits.counts), self.waits.sum_us
         for row in rows:
             if row.started is not None and row.id not in self._counted:
@@ -144,12 +146,12 @@ def _job_key(row: JobRow) -> _JobKey:
     return row.kind, row.namespace, row.name, row.created
 
 
-def _current_gpus(periods: Iterable[GpuPeriod]) -> Gpus:
+def _gpus_of_open_periods(periods: Iterable[GpuPeriod]) -> Gpus:
     return sum(period.gpus for period in periods if period.end is None)
 
 
 class GpuMetrics(Collector):
-    """Collects the figures of `usages` at their last update. Namespaces that are not named are summed up."""
+    """Collects GPU and wait metrics. Namespaces that `is_named` refuses share an empty label."""
 
     def __init__(self, usages: Sequence[GpuUsage], is_named: IsNamed) -> None:
         self._usages, self._is_named = usages, is_named
@@ -179,7 +181,7 @@ class GpuMetrics(Collector):
 
 @dataclass
 class _FollowedCluster:
-    """`checked_at` is when the last whole check began, in microseconds; 0 before the first has ended."""
+    """A cluster, its unstarted jobs by cause, and when the last full check began (µs; 0: none yet)."""
 
     cluster: Cluster
     by_cause: "JobsByCause"
@@ -187,7 +189,7 @@ class _FollowedCluster:
 
 
 class JobMetrics:
-    """The metrics of `clusters`, and of those that are watched later. Other code updates their States.
+    """Prometheus metrics about the jobs of `clusters`. Other code keeps their States current.
 
     A scrape waits at most `patience_s` seconds for a check. During a check and after it, its thread rests for
     `pause` times its cpu, so checks get at most a tenth of a core.
@@ -202,12 +204,12 @@ class JobMetrics:
         self._is_idle.set()
         self._not_before = 0.0
 
-    def watch(self, cluster: Cluster) -> None:
+    def add_cluster(self, cluster: Cluster) -> None:
         """Add the metrics of `cluster`. Its waits are counted from now on."""
         self._usages.append(GpuUsage(cluster))
 
-    async def text(self, is_named: IsNamed) -> bytes:
-        """The metrics in Prometheus' text format. Namespaces that are not named are summed up."""
+    async def prometheus_text(self, is_named: IsNamed) -> bytes:
+        """Render the metrics. Namespaces that `is_named` refuses are summed under an empty label."""
         if self._is_idle.is_set() and time.monotonic() >= self._not_before:
             self._is_idle.clear()
             # No exit waits for it.
@@ -225,7 +227,7 @@ class JobMetrics:
         try:
             for usage in list(self._usages):
                 self._update_job_causes(usage.cluster)
-                _update_gpu_usage(usage)
+                _update_gpu_usage_or_warn(usage)
             if self._followed:
                 _collect_garbage()
         finally:
@@ -241,13 +243,13 @@ class JobMetrics:
                 self._followed[name] = _FollowedCluster(cluster, JobsByCause(cluster))
             if followed := self._followed.get(name):
                 began = cluster.clock.now()
-                followed.by_cause.refresh_jobs(LowPriority().yield_cpu)
+                followed.by_cause.refresh_jobs(ThreadThrottle().sleep_if_others_busy)
                 followed.checked_at = began
         except GangerError as error:
             log.warning("the jobs of cluster %r were not checked: %s", name, error)
 
 
-def _update_gpu_usage(usage: GpuUsage) -> None:
+def _update_gpu_usage_or_warn(usage: GpuUsage) -> None:
     try:
         usage.update()
     except GangerError as error:
@@ -255,7 +257,8 @@ def _update_gpu_usage(usage: GpuUsage) -> None:
 
 
 def _collect_garbage() -> None:
-    """A check leaves its copy of the State in reference cycles. Python does not count the Pods of that copy,
+    """Run the garbage collector: a check leaves its copy of the State in reference cycles. Python does not
+    count the Pods of that copy,
     so it would let hundreds of copies pile up. Old objects are searched every tenth time, as Python does."""
     gc.collect(2 if gc.get_count()[2] >= gc.get_threshold()[2] else 1)
 
@@ -299,15 +302,14 @@ def _gauge(name: str, text: str, labels: Sequence[str] = _LABELS) -> GaugeMetric
 # Lets a thread give way to the others of its process. Python has no priorities for its global lock.
 
 
-class LowPriority:
+class ThreadThrottle:
     """Throttles the thread that creates it to a tenth of the time while the other threads are busy."""
 
     def __init__(self) -> None:
         self._looked_at, self._others_s = time.monotonic(), _other_threads_cpu_s()
         self._slice_ends = self._looked_at + _SLICE_S
 
-    def yield_cpu(self) -> None:
-        """Call this between small steps of work. It sleeps if other threads have work."""
+    def sleep_if_others_busy(self) -> None:
         if (now := time.monotonic()) < self._slice_ends:
             return
         others_s = _other_threads_cpu_s()

@@ -76,7 +76,7 @@ class Metrics:
         self._group_seconds = histogram("podgroup_scheduling_attempt", "pod groups", self.registry)
         self._pod_seconds = histogram("scheduling_attempt", "single Pods", self.registry)
 
-    async def text(self) -> bytes:
+    async def prometheus_text(self) -> bytes:
         """The newest metrics in Prometheus' text format. Raises ServiceUnavailable if there are none yet."""
         if asyncio.get_running_loop().time() - self._measured_at >= self.fresh_s:
             if self._measuring is None or self._measuring.done():
@@ -93,7 +93,7 @@ class Metrics:
         self._newest = await asyncio.to_thread(generate_latest, self.registry)
         self._measured_at = asyncio.get_running_loop().time()
 
-    def watch(self, cluster: Cluster) -> None:
+    def add_cluster(self, cluster: Cluster) -> None:
         """Count the attempts and releases in `cluster` from now on."""
         name = cluster.log.stream
         released = self._released.labels(name)
@@ -112,9 +112,9 @@ class Metrics:
 
         cluster.listen(count_events)
         self._clusters.append(cluster)
-        self.jobs.watch(cluster)
+        self.jobs.add_cluster(cluster)
 
-    def attempt_timer(self, cluster: Cluster) -> Callable[[GroupAttempted, float], None]:
+    def make_attempt_time_observer(self, cluster: Cluster) -> Callable[[GroupAttempted, float], None]:
         """A function that records how many seconds an attempt in `cluster` took."""
         name = cluster.log.stream
 
@@ -153,7 +153,7 @@ class _QueueCollector(Collector):
                     with suppress(StoreError):  # `/readyz` reports that the store is away
                         cluster.refresh()
                 state = cluster.state
-                waiting = _count_queued(state, cluster.clock.now())
+                waiting = _queued_counts_by_state(state, cluster.clock.now())
                 cache.add_metric([name, "nodes"], len(state.node_records))
                 cache.add_metric([name, "pods"], len(state.pods))
                 position.add_metric([name], state.position)
@@ -168,8 +168,8 @@ class _QueueCollector(Collector):
         yield build
 
 
-def _count_queued(state: State, now: int) -> Count[tuple[Lane, str]]:
-    """How many entities of each type wait in each lane, and how many `pods` are in them."""
+def _queued_counts_by_state(state: State, now: int) -> Count[tuple[Lane, str]]:
+    """Count the queued entities and their Pods, by queue state and type."""
     found: Count[tuple[Lane, str]] = Count()
     for entity in state.queue.entities.values():
         lane = state.queue.lane_of(entity, now)
@@ -200,7 +200,7 @@ def _duration_histogram(name: str, of: str, registry: CollectorRegistry) -> Hist
 
 
 class PolicyMetrics(Collector):
-    """The policy and its reservations, at each scrape, for those of `clusters` in which ganger decides."""
+    """Collects the policy's name and its node reservations, for clusters that ganger schedules."""
 
     def __init__(self, clusters: Sequence[Cluster]) -> None:
         self._clusters = clusters

@@ -35,7 +35,7 @@ def metrics_app(
     *,
     names_namespaces: bool = False,
 ) -> Starlette:
-    """Answers `/metrics`, `/livez` and `/readyz`. The metrics include those of `scheduler` and `jobs`."""
+    """Build the app for `/metrics`, `/livez` and `/readyz` of a recorder, with optional extra metrics."""
     registry = CollectorRegistry()
     registry.register(RecorderMetrics(cluster, progress, steady_s))
     ProcessCollector(registry=registry)
@@ -45,11 +45,11 @@ def metrics_app(
         text = generate_latest(registry)
         if of_scheduler is not None:
             try:
-                text += await of_scheduler.text()
+                text += await of_scheduler.prometheus_text()
             except ServiceUnavailable as error:
                 return PlainTextResponse(str(error), 503)
         if jobs is not None:
-            text += await jobs.text(lambda _cluster, _namespace: names_namespaces)
+            text += await jobs.prometheus_text(lambda _cluster, _namespace: names_namespaces)
         return Response(text, headers={"Content-Type": CONTENT_TYPE_LATEST})
 
     def readiness_problems(figures: RecorderStats, now_s: float) -> list[str]:

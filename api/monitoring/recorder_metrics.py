@@ -14,7 +14,7 @@ _PREFIX: Final = "ganger_recorder_"
 
 
 class RecorderMetrics(Collector):
-    """Reads `progress` at each request. `steady_s` is the clock of `RecorderStats.counted_at`."""
+    """Collects a recorder's `progress` for Prometheus. `steady_s` is the clock of its `counted_at`."""
 
     def __init__(
         self, cluster: str, progress: RecorderProgress, steady_s: Callable[[], float] = time.monotonic

@@ -19,7 +19,7 @@ _VICTIMS: Final = [2**i for i in range(7)]
 def create_scheduler_metrics(figures: SchedulerMetrics) -> Metrics:
     """All metrics of a scheduler that has no server. Only its loop reads the store."""
     metrics = Metrics(refresh=False)
-    metrics.watch(figures.cluster)
+    metrics.add_cluster(figures.cluster)
     register_scheduler_metrics(metrics, figures)
     return metrics
 
@@ -55,7 +55,7 @@ def register_scheduler_metrics(metrics: Metrics, figures: SchedulerMetrics) -> N
                     victims.observe(len(payload.victims))
 
     cluster.listen(count_events)
-    figures.timers.append(metrics.attempt_timer(cluster))
+    figures.timers.append(metrics.make_attempt_time_observer(cluster))
     metrics.current.register(_SchedulerLoopCollector(figures))
 
 

@@ -31,7 +31,7 @@ class BarPeriod(NamedTuple):
 
 
 class BarRow(NamedTuple):
-    """A job. `note` stands after its `name`, which leads to `link`. The page is about the `own` one."""
+    """One job's row in a bar chart. `note` follows the linked `name`; `own` marks the page's job."""
 
     name: str
     link: str
@@ -49,7 +49,7 @@ class PlacedPeriod(NamedTuple):
 
 
 class BarChart(NamedTuple):
-    """Rows between two times in microseconds, for the macro of `bars.html`. A line marks the time `shown`."""
+    """A chart of jobs' waits and runs between two times (µs). A line marks the time `shown`."""
 
     rows: Sequence[BarRow]
     begin: int

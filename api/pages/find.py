@@ -7,10 +7,10 @@ from fastapi.responses import RedirectResponse, Response
 
 from ganger.api.access import user_access_of
 from ganger.api.clusters import AllClusters, ExistingCluster
-from ganger.api.concurrency_limits import Slots, slots_of
+from ganger.api.concurrency_limits import ConcurrencyLimit, concurrency_limits_of
 from ganger.api.pages.frame import At, PageFrame, PageRoute, render_stateless_page, resolve_human_time
 from ganger.api.pages.links import ROOT, Links
-from ganger.api.tenants.answers import visibility_check
+from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import state_as_of
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.state.snapshots.codec import copy_state
@@ -27,10 +27,10 @@ SearchText = Annotated[str, Query(alias="object", max_length=500)]
 
 
 class _SearchRoute(PageRoute):
-    """A search may read the manifests of all Pods."""
+    """A page route with a concurrency limit, since a search may read the manifests of all Pods."""
 
-    def required_slots(self, request: Request) -> Slots | None:
-        return slots_of(request).lists
+    def concurrency_limit_for(self, request: Request) -> ConcurrencyLimit | None:
+        return concurrency_limits_of(request).lists
 
 
 router = APIRouter(prefix=ROOT, include_in_schema=False, route_class=_SearchRoute)
@@ -59,7 +59,7 @@ def find(request: Request, served: ExistingCluster, text: SearchText = "", at: A
         return RedirectResponse(links.to())
     with state_as_of(cluster, at) as (current, now):
         state = copy_state(current)  # the scheduler must not wait for a search
-    sees = visibility_check(request)
+    sees = make_visibility_predicate(request)
     results = search_objects(cluster, state, name, limit=MAX_RESULTS + 1, sees=sees)
     allowed = filter(user_access_of(request).can_access_cluster, stream_names(cluster.log.store))
     clusters = [each for each in allowed if name in each.lower()]
@@ -67,7 +67,7 @@ def find(request: Request, served: ExistingCluster, text: SearchText = "", at: A
         subject = results[0].subject
         if results[0].presence != "created later":
             return RedirectResponse(links.of(subject))
-        if position := _position_if_created_soon(cluster, subject, now):
+        if position := _find_creation_within_minute(cluster, subject, now):
             return RedirectResponse(links.of(subject, at=position))
     if len(clusters) == 1 and not results:
         return RedirectResponse(Links(request, moment).cluster(clusters[0]))
@@ -85,8 +85,8 @@ def find(request: Request, served: ExistingCluster, text: SearchText = "", at: A
     )
 
 
-def _position_if_created_soon(cluster: Cluster, subject: str, now: int) -> int | None:
-    """The position after the creation of `subject`, if that is just after `now`. Pages omit seconds."""
+def _find_creation_within_minute(cluster: Cluster, subject: str, now: int) -> int | None:
+    """Return the position at which `subject` is created, if within a minute: pages omit seconds."""
     created = next(cluster.log.history(subject, limit=1)).at
     return cluster.log.position_at(created) if now < created < now + 60 * SECOND else None
 

@@ -37,21 +37,19 @@ def format_url_time(at: int) -> str:
 
 
 def html_time_element(moment: str, *, seconds: bool = False, year: bool = False) -> Markup:
-    """`format_short_time` as an element, which no line breaks and which has the exact time; empty for no
-    time.
-    """
+    """Return a `<time>` element with the short time, and the exact one as tooltip; empty for no time."""
     if not moment:
         return Markup()
     shown = format_short_time(moment, seconds=seconds, year=year)
     return Markup('<time datetime="{0}" title="{0}">{1}</time>').format(strip_zero_micros(moment), shown)
 
 
-def mark_up_times(text: str) -> Markup:
+def wrap_times_in_html(text: str) -> Markup:
     """`text` with each of its RFC 3339 times as an element."""
     return Markup(_TIME.sub(lambda found: html_time_element(found[0], seconds=True), str(escape(text))))
 
 
-def resource_unit(resource: str) -> str:
+def resource_display_name(resource: str) -> str:
     """`GPUs`, or the name of another resource."""
     return {_GPU: "GPUs", CARDS: GPU_CARDS}.get(resource, resource)
 

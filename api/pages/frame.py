@@ -15,14 +15,14 @@ from starlette.concurrency import run_in_threadpool
 from ganger.api.access import user_access_of
 from ganger.api.cluster_prefix import CLUSTER_KEY
 from ganger.api.clusters import get_existing_cluster
-from ganger.api.concurrency_limits import PastRoute, Slots, slots_of
+from ganger.api.concurrency_limits import ConcurrencyLimit, PastStateRoute, concurrency_limits_of
 from ganger.api.errors import bad_parameter_error, bad_value_error, handle_ganger_error
-from ganger.api.pages.formatting import mark_up_times, shorten_gpu_amounts
+from ganger.api.pages.formatting import shorten_gpu_amounts, wrap_times_in_html
 from ganger.api.pages.links import ROOT, Links
 from ganger.api.pages.lists import LISTED_KINDS
 from ganger.api.pages.page_cache import PageCache
 from ganger.api.pages.templating import PageInParts, html_response, render_template
-from ganger.api.tenants.answers import filter_page_values
+from ganger.api.tenants.answers import redact_page_values
 from ganger.domain.errors import GangerError
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP, WORKLOAD, Kind
@@ -56,20 +56,21 @@ _QUEUE: Final = re.compile(r"\bClusterQueue ([a-z0-9](?:[a-z0-9.-]*[a-z0-9])?)")
 WHOLE_CLUSTER: Final[tuple[str, ...]] = ()
 
 
-class PageRoute(PastRoute):
-    """A route whose errors are pages, too. Those with explanations need a slot, since these may take
-    long."""
+class PageRoute(PastStateRoute):
+    """A route that renders its errors as HTML. Pages with explanations have a concurrency limit."""
 
-    def required_slots(self, request: Request) -> Slots | None:
+    def concurrency_limit_for(self, request: Request) -> ConcurrencyLimit | None:
         explains = "name" in request.path_params
-        return slots_of(request).questions if explains else super().required_slots(request)
+        return (
+            concurrency_limits_of(request).questions if explains else super().concurrency_limit_for(request)
+        )
 
     def get_route_handler(self) -> Callable[[Request], Coroutine[Any, Any, Response]]:
         answer = super().get_route_handler()
 
         async def handle_page_request(request: Request) -> Response:
             try:
-                return await _redirect_to_exact_time(request) or _apply_prefer_header(
+                return await _redirect_to_exact_time(request) or _minimal_page_if_preferred(
                     request, await answer(request)
                 )
             except RequestValidationError as wrong:
@@ -96,7 +97,7 @@ async def _redirect_to_exact_time(request: Request) -> Response | None:
 
 
 def resolve_human_time(cluster: Cluster, text: str) -> str | None:
-    """Convert `text` with `human_time_to_rfc3339`.
+    """Convert a time such as `yesterday 14:30` to RFC 3339; None if `text` is no such time.
 
     Raises BadRequest for a day or time that does not exist.
     """
@@ -106,7 +107,7 @@ def resolve_human_time(cluster: Cluster, text: str) -> str | None:
         raise bad_value_error("at", text, str(error)) from error
 
 
-def _apply_prefer_header(request: Request, page: Response) -> Response:
+def _minimal_page_if_preferred(request: Request, page: Response) -> Response:
     """`page`, without its slow parts if the client asks for that. Source: RFC 7240."""
     if isinstance(page, PageInParts) and request.headers.get("prefer") == "return=minimal":
         page.minimal.headers.add_vary_header("Prefer")
@@ -115,12 +116,11 @@ def _apply_prefer_header(request: Request, page: Response) -> Response:
 
 
 def page_router() -> APIRouter:
-    """A router for pages."""
     return APIRouter(prefix=ROOT, include_in_schema=False, route_class=PageRoute)
 
 
 class PageFrame:
-    """The parts that all pages have: the cluster and the moment."""
+    """Renders one page with the header that all pages share: the cluster and the moment shown."""
 
     def __init__(self, request: Request, cluster: Cluster, at: str | None, state: State, now: int) -> None:
         self._request = request
@@ -133,7 +133,7 @@ class PageFrame:
         self._values = _base_template_values(request, at) | {"position": state.position, "time": rfc3339(now)}
         self.has_queues = has_queues(state)
         queues = state.read_objects.get(CLUSTER_QUEUE.name, {})
-        self.names = Names(
+        self.names = ObjectLinker(
             GroupTitles(cluster), Links(request, at), frozenset(queues if self.sees_all else ())
         )
         self._values |= {
@@ -147,30 +147,30 @@ class PageFrame:
         is_over = at is None and state.position > 0 and now - state.at > DAY
         self._values["ended"] = rfc3339(state.at) if is_over else None
 
-    def follow_events(self, subjects: Sequence[str]) -> None:
-        """Let the open page follow the events about `subjects`, unless it shows the past or a file.
+    def enable_live_updates(self, subjects: Sequence[str]) -> None:
+        """Make the open page update on events about `subjects`, unless it shows the past or a file.
 
         In a record it follows all events, since that of a gap names no object.
         """
         if self._values["at"] is None and not self._values["is_saved"]:
             followed = subjects if self._record is None else WHOLE_CLUSTER
-            self._values["stream"] = self.now.events(followed, after=self.position)
+            self._values["stream"] = self.now.event_stream_url(followed, after=self.position)
 
     def set_search_text(self, name: str) -> None:
         """Show `name` in the search field and in the page's own address."""
         self._values |= {"searched": name, "here": self.now.to("/find", object=name)}
 
-    def echo_parameters(self, **parameters: str) -> None:
-        """Give `parameters` of the request to the templates. To hide a name there would confirm a guess."""
+    def add_unredacted_values(self, **parameters: str) -> None:
+        """Pass request `parameters` to the templates unredacted: hiding a name would confirm a guess."""
         self._values |= parameters
 
-    def preserve_parameters(self, *names: str) -> None:
+    def carry_parameters_into_links(self, *names: str) -> None:
         """Carry these request parameters into the page's own links, also when the moment changes."""
         self.chosen |= _nonempty_parameters(self._request, *names)
         self._values["of_view"] = _nonempty_parameters(self._request, *_VIEW_PARAMETERS, *names)
 
     def set_list_offsets(self, offsets: Mapping[str, int]) -> None:
-        """For a page with several lists: by its parameter, how many items of each are left out."""
+        """Set the paging offset of each of the page's lists, by the name of its URL parameter."""
         self._values["offsets"] = offsets
 
     def time_budget_s(self, kept: PageCache) -> float | None:
@@ -178,14 +178,13 @@ class PageFrame:
         return None if self.chosen.get("check") == "all" else kept.patience_s
 
     def link_with_parameters(self, query: Mapping[str, object]) -> str:
-        """The link to this page with other parameters. The rest of those in `chosen` stay."""
+        """Return this page's URL with `query` overriding its current parameters."""
         return self.now.to(self._request.url.path.removeprefix(ROOT), **{**self.chosen, **query})
 
     def render(self, template: str, **values: object) -> Response:
-        """Render the whole page."""
         gaps = () if self._record is None else describe_gaps_at(self._record, self.moment.now)
         return html_response(
-            template, self._values | filter_page_values(self._request, {**values, "gaps": gaps})
+            template, self._values | redact_page_values(self._request, {**values, "gaps": gaps})
         )
 
     async def render_slow_part(self, template: str, find: Callable[[], Mapping[str, object]]) -> str:
@@ -196,20 +195,22 @@ class PageFrame:
 
         def render_part() -> str:
             return render_template(
-                template, self._values | filter_page_values(self._request, {"error": "", **find()})
+                template, self._values | redact_page_values(self._request, {"error": "", **find()})
             )
 
         try:
-            async with slots_of(self._request).questions.acquire(self._request):
+            async with concurrency_limits_of(self._request).questions.acquire(self._request):
                 return await run_in_threadpool(render_part)
         except GangerError as error:
             await handle_ganger_error(self._request, error)  # logs errors of the server
-            return render_template(template, self._values | await _error_values(self._request, error))
+            return render_template(
+                template, self._values | await _redacted_error_values(self._request, error)
+            )
 
 
 def render_stateless_page(request: Request, template: str, **values: object) -> Response:
     """Render a page that shows no State."""
-    return html_response(template, _base_template_values(request, None) | filter_page_values(request, values))
+    return html_response(template, _base_template_values(request, None) | redact_page_values(request, values))
 
 
 def _current_page_url(request: Request) -> str:
@@ -244,16 +245,18 @@ def _nonempty_parameters(request: Request, *names: str) -> dict[str, str]:
 async def _error_page(request: Request, error: GangerError) -> Response:
     reply = await handle_ganger_error(request, error)  # logs errors of the server
     values = (
-        _base_template_values(request, None) | {"title": "Not shown"} | await _error_values(request, error)
+        _base_template_values(request, None)
+        | {"title": "Not shown"}
+        | await _redacted_error_values(request, error)
     )
     page = html_response("error.html", values, code=reply.status_code)
     page.headers.update({name: value for name, value in reply.headers.items() if name == "retry-after"})
     return page
 
 
-async def _error_values(request: Request, error: GangerError) -> dict[str, object]:
+async def _redacted_error_values(request: Request, error: GangerError) -> dict[str, object]:
     try:
-        return await run_in_threadpool(filter_page_values, request, {"error": str(error)}, status_code(error))
+        return await run_in_threadpool(redact_page_values, request, {"error": str(error)}, status_code(error))
     except GangerError as outage:  # the filter needs the store and the user's rights
         return {"error": str(outage)}
 
@@ -264,7 +267,7 @@ async def _error_values(request: Request, error: GangerError) -> dict[str, objec
 
 
 @dataclass
-class Names:
+class ObjectLinker:
     """Formats and links object names. `queues`: the ClusterQueues with a link. `own`: the page's subject."""
 
     titles: GroupTitles
@@ -282,11 +285,11 @@ class Names:
         return self.links.of(f"{POD_GROUP.name}/{ref.key}" if ref.kind == WORKLOAD.name else subject)
 
     def renamed(self, text: str, namespace: str | None = None) -> str:
-        """Name groups in `text` by their kinds. A bare name is in `namespace`, or in that of the page."""
+        """Give the groups in `text` the cluster's own kinds. A bare name is in `namespace` or the page's."""
         return self.titles.replace_kinds_in(text, namespace or Ref.parse(self.own).namespace)
 
     def sentence(self, text: str, subjects: Iterable[str] = (), namespace: str | None = None) -> Markup:
-        """As `linked`, with `8 GPUs` for `8 nvidia.com/gpu`."""
+        """Return `text` as HTML with links to `subjects`, and `8 GPUs` for `8 nvidia.com/gpu`."""
         return self.linked(shorten_gpu_amounts(text), subjects, namespace)
 
     def linked(self, text: str, subjects: Iterable[str] = (), namespace: str | None = None) -> Markup:
@@ -297,22 +300,22 @@ class Names:
             words: self.page_of(subject)
             for subject in subjects
             if subject != self.own and subject.rpartition("/")[2] in text
-            for words in self._spellings(subject, home)
+            for words in self._ways_to_mention(subject, home)
         }
         for found in _QUEUE.finditer(text):
             if found[1] in self.queues:
                 targets[found[0]] = self.links.to("/quota", queue=found[1])
         if not targets:
-            return mark_up_times(text)
+            return wrap_times_in_html(text)
         names = "|".join(map(re.escape, sorted(targets, key=len, reverse=True)))
         parts = re.split(rf"(?<![\w./-])({names})(?![\w/-]|\.\w)", text)
         link = Markup('<a class="named" href="{}">{}</a>')
         return Markup().join(
-            link.format(targets[each], each) if index % 2 else mark_up_times(each)
+            link.format(targets[each], each) if index % 2 else wrap_times_in_html(each)
             for index, each in enumerate(parts)
         )
 
-    def _spellings(self, subject: str, namespace: str) -> Iterator[str]:
+    def _ways_to_mention(self, subject: str, namespace: str) -> Iterator[str]:
         ref, kind = Ref.parse(subject), self.titles.kind_of(subject)
         if kind == NODE.name and not ref.name.isalpha():  # a name of letters can be a word of the sentence
             yield ref.name
@@ -322,16 +325,18 @@ class Names:
                 yield f"{kind} {ref.name}"
 
 
-def followed_subjects(state: State, kind: Kind, key: str) -> tuple[str, ...]:
-    """An object and the groups above it, also a missing one. An attempt may name only the root.
+def subjects_for_live_updates(state: State, kind: Kind, key: str) -> tuple[str, ...]:
+    """Return the subjects whose events update an object's page: itself and the groups above it.
 
     A composite and a Workload follow the whole cluster: the event of a new group does not name them.
+
+    A missing parent is included. An attempt may name only the root.
     """
     if kind in (COMPOSITE_POD_GROUP, WORKLOAD):
         return WHOLE_CLUSTER
     own = f"{kind.name}/{key}"
     if kind is POD and (pod := state.pods.get(key)) is not None and pod.group is not None:
-        return (own, *followed_subjects(state, POD_GROUP, pod.group))
+        return (own, *subjects_for_live_updates(state, POD_GROUP, pod.group))
     if kind is not POD_GROUP:
         return (own,)
     chain = state.forest.ancestor_chain(kind.name, key)

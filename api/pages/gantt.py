@@ -37,11 +37,11 @@ _DAYS: Final = 30
 
 
 async def render_gantt_part(cluster: Cluster, page: PageFrame, answer: Explanation) -> str:
-    """The wait at the moment of the page, up to its end. If the object does not wait then, its last wait."""
-    return await page.render_slow_part("gantt.html", lambda: _gantt_values(cluster, page, answer))
+    """Render the chart of the jobs that used the nodes during the object's current or last wait."""
+    return await page.render_slow_part("gantt.html", lambda: _gantt_template_values(cluster, page, answer))
 
 
-def _gantt_values(cluster: Cluster, page: PageFrame, answer: Explanation) -> Mapping[str, object]:
+def _gantt_template_values(cluster: Cluster, page: PageFrame, answer: Explanation) -> Mapping[str, object]:
     target = answer.object
     about = kind_named(target.kind), target.subject.partition("/")[2]
     if answer.entity is not None:
@@ -58,7 +58,7 @@ def _gantt_values(cluster: Cluster, page: PageFrame, answer: Explanation) -> Map
     end = parse_rfc3339(history.moments[-1].time) if started is None else started
     first = min(since, *(parse_rfc3339(each.since) for each in history.held))
     begin = max(first, since - max((end - since) // 16, _MAX_LEAD_TIME))
-    most = sorted(history.held, key=lambda each: -_resource_time_used(each, since, end))[:ROWS]
+    most = sorted(history.held, key=lambda each: -_amount_times_duration(each, since, end))[:ROWS]
     rows = {each: _usage_bar_row(page, each, target.namespace) for each in history.held}
     job = target.subject if answer.job is None else answer.job.subject
     own_row = BarRow(
@@ -84,7 +84,7 @@ def _gantt_values(cluster: Cluster, page: PageFrame, answer: Explanation) -> Map
     }
 
 
-def _resource_time_used(usage: NodesHeld, since: int, end: int) -> float:
+def _amount_times_duration(usage: NodesHeld, since: int, end: int) -> float:
     """Return the amount that a job used, multiplied by its time between `since` and `end`."""
     until = end if usage.until is None else min(parse_rfc3339(usage.until), end)
     return float(parse_quantity(usage.amount)) * max(until - max(parse_rfc3339(usage.since), since), 1)
@@ -103,16 +103,16 @@ def _usage_bar_row(page: PageFrame, usage: NodesHeld, namespace: str | None) -> 
     )
 
 
-def longest_waits_values(
+def longest_waits_template_values(
     cluster: Cluster, kept: PageCache, page: PageFrame, is_shown: Callable[[str], bool]
 ) -> dict[str, object]:
-    """The values of `longest_waits.html`. Only the end of a log that has a past gets any waits."""
+    """Return the template values for the chart of the longest waits, shown only at the log's end."""
     head, begin = cluster.log.head(), queryable_window(cluster).begin
     if page.position < head.position or head.at <= begin:
         return {"longest": None}
     since = max(begin, head.at - _DAYS * DAY)
     try:
-        projection = kept.job_projection(since, page.time_budget_s(kept))
+        projection = kept.job_history_since(since, page.time_budget_s(kept))
     except ProjectionStopped:
         return {"longest": None, "is_left_out": True}
     jobs = (

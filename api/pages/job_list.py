@@ -10,7 +10,7 @@ from pydantic import BaseModel, Field, StringConstraints
 from ganger.api.access import Right, user_access_of
 from ganger.api.clusters import ServedCluster
 from ganger.api.pages.frame import At, PageFrame
-from ganger.api.pages.gantt import longest_waits_values
+from ganger.api.pages.gantt import longest_waits_template_values
 from ganger.api.pages.key_figures import KeyFigure
 from ganger.api.pages.paging import paginate, sort_rows
 from ganger.api.routers.why import visible_unstarted_jobs
@@ -46,8 +46,8 @@ class JobsQuery(BaseModel):
     after: int = Field(0, ge=0)
 
 
-class _Row(NamedTuple):
-    """A job that has waited for `age` microseconds, if that is known. Without a `cause`, it runs so long."""
+class _JobListRow(NamedTuple):
+    """A job in the list, with its `age` in µs: how long it has waited or, without a `cause`, run."""
 
     job: JobCounts
     age: int | None
@@ -55,7 +55,7 @@ class _Row(NamedTuple):
     cause: ShownFinding | None = None
     outlook: Outlook | None = None
 
-    def aged_by(self, time: int) -> "_Row":
+    def with_age_increased(self, time: int) -> "_JobListRow":
         return self if self.age is None else self._replace(age=self.age + time)
 
     @property
@@ -75,7 +75,7 @@ class _Row(NamedTuple):
         return text
 
 
-ORDERS: Final[Mapping[str, Callable[[_Row], tuple[float | str, ...]]]] = {
+ORDERS: Final[Mapping[str, Callable[[_JobListRow], tuple[float | str, ...]]]] = {
     "job": lambda row: (row.job.namespace, row.job.name),
     "age": lambda row: (row.age is None, -(row.age or 0)),
     "gpus": lambda row: (-row.gpus,),
@@ -92,12 +92,12 @@ class _CheckedJobs(NamedTuple):
     """
 
     jobs: UnstartedJobs
-    rows: Sequence[_Row]
+    rows: Sequence[_JobListRow]
     rights: Mapping[Right, bool]
 
 
-class FirstPage:
-    """The parts of the first page that depend on its jobs, in the order in which they are made."""
+class JobListPage:
+    """Computes the template values of the home page: the job list first, then the longest waits."""
 
     def __init__(self, request: Request, served: ServedCluster, page: PageFrame, query: JobsQuery) -> None:
         self._request, self._served, self._page, self._query = request, served, page, query
@@ -105,7 +105,7 @@ class FirstPage:
 
     def job_list_values(self, in_use: list[KeyFigure]) -> dict[str, object]:
         """The values of `job_list.html`. Its counts are those of the namespace, whichever cause is chosen."""
-        query, (jobs, every, _) = self._query, self._cached_job_check()
+        query, (jobs, every, _) = self._query, self._diagnose_jobs_with_cache()
         waiting, running = [row for row in every if row.cause], [row for row in every if not row.cause]
         self._nothing_waits = not (waiting or jobs.unchecked)
         chosen = [row for row in waiting if row.cause and query.cause in ("", row.cause.code)]
@@ -122,7 +122,7 @@ class FirstPage:
             "lacks": jobs.lacks,
             "guessed": jobs.guessed_shares_note,
             "is_whole": jobs.is_complete,
-            "figures": [*_key_figures(waiting, running, is_partial=jobs.unchecked > 0), *in_use],
+            "figures": [*_headline_job_figures(waiting, running, is_partial=jobs.unchecked > 0), *in_use],
             "causes": list(Counter(row.cause.code for row in waiting if row.cause).items()),
             "runs": len(running),
             "namespaces": sorted({row.job.namespace for row in every}),
@@ -139,9 +139,9 @@ class FirstPage:
             return {"longest": None}
         only = self._query.namespace  # the route's rule has checked that one
         is_shown = only.__eq__ if only else user_access_of(self._request).can_see_namespace
-        return longest_waits_values(self._served.cluster, self._served.pages, self._page, is_shown)
+        return longest_waits_template_values(self._served.cluster, self._served.pages, self._page, is_shown)
 
-    def _cached_job_check(self) -> _CheckedJobs:
+    def _diagnose_jobs_with_cache(self) -> _CheckedJobs:
         """Reuse the last check if the log has not changed since. Causes change with time, but slowly."""
         query, page, page_cache = self._query, self._page, self._served.pages
         access, within_s = user_access_of(self._request), page.time_budget_s(page_cache)
@@ -152,13 +152,13 @@ class FirstPage:
             is_enough = within_s is not None or not last.jobs.unchecked
             age = page.moment.now - parse_rfc3339(last.jobs.at.time)
             if is_enough and (age == 0 or (is_browsing and query.at is None and 0 < age <= _CACHE_TTL_US)):
-                return last._replace(rows=[row.aged_by(age) for row in last.rows])
-        checked = self._check_all_jobs(within_s)
+                return last._replace(rows=[row.with_age_increased(age) for row in last.rows])
+        checked = self._diagnose_all_jobs(within_s)
         page_cache.job_lists.put((*key, checked.jobs.at.position), checked)
         return checked
 
-    def _check_all_jobs(self, within_s: float | None) -> _CheckedJobs:
-        running: list[_Row] = []
+    def _diagnose_all_jobs(self, within_s: float | None) -> _CheckedJobs:
+        running: list[_JobListRow] = []
 
         def collect_running_job(case: Case) -> None:
             if case.job.bound:  # it has not ended
@@ -172,12 +172,12 @@ class FirstPage:
         return _CheckedJobs(
             jobs,
             [*(_waiting_job_row(each, now) for each in jobs.items), *running],
-            user_access_of(self._request).checked_rights(),
+            user_access_of(self._request).right_checks_so_far(),
         )
 
 
-def _key_figures(
-    waiting: Sequence[_Row], running: Sequence[_Row], *, is_partial: bool
+def _headline_job_figures(
+    waiting: Sequence[_JobListRow], running: Sequence[_JobListRow], *, is_partial: bool
 ) -> Iterator[KeyFigure]:
     """Yield the key figures. If some jobs were not checked, a `+` shows that each can be larger."""
     more = "+" if is_partial else ""
@@ -188,12 +188,12 @@ def _key_figures(
     yield KeyFigure(f"{len(running)}{more}", by_count(len(running), "job runs", "jobs run"))
 
 
-def _waiting_job_row(job: UnstartedJob, now: int) -> _Row:
+def _waiting_job_row(job: UnstartedJob, now: int) -> _JobListRow:
     age = None if job.waiting_since is None else now - parse_rfc3339(job.waiting_since)
-    return _Row(job.job, age, job.cards or 0, job.findings[0], job.outlook or Outlook.UNKNOWN)
+    return _JobListRow(job.job, age, job.cards or 0, job.findings[0], job.outlook or Outlook.UNKNOWN)
 
 
-def _running_job_row(case: Case) -> _Row:
+def _running_job_row(case: Case) -> _JobListRow:
     pods = case.job.bound
     gpus = to_card_count(total_gpus_of_pods(case, pods))
-    return _Row(job_pod_counts(case), case.now - min(map(pod_start_time, pods)), gpus)
+    return _JobListRow(job_pod_counts(case), case.now - min(map(pod_start_time, pods)), gpus)

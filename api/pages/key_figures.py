@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from ganger.api.pages.formatting import resource_unit, shorten_gpu_amounts
+from ganger.api.pages.formatting import resource_display_name, shorten_gpu_amounts
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
 from ganger.domain.kube.times import parse_rfc3339, rfc3339
@@ -18,7 +18,7 @@ from ganger.why.answer.explanation import Explanation
 
 
 class KeyFigure(NamedTuple):
-    """A large `number`, and what it is. That may end with a `time`."""
+    """A headline number at the top of a page, with its caption and an optional `time` after that."""
 
     number: str
     meaning: str
@@ -42,8 +42,8 @@ def describe_job_size(progress: PodSetProgress) -> Sequence[str]:
     return [count_noun(progress.phases.total(), "Pod"), *asked[:1]]
 
 
-def figures_of_wait(answer: Explanation) -> Iterator[KeyFigure]:
-    """The numbers of an object that waits."""
+def waiting_job_figures(answer: Explanation) -> Iterator[KeyFigure]:
+    """Yield the headline numbers of a waiting job: wait, attempts, competing and overtaking jobs."""
     if answer.waiting_since is None:
         return
     waited = parse_rfc3339(answer.at.time) - parse_rfc3339(answer.waiting_since)
@@ -51,7 +51,7 @@ def figures_of_wait(answer: Explanation) -> Iterator[KeyFigure]:
     yield from _attempt_count_figure(answer)
     if answer.holders:
         count = len(answer.holders) + answer.more_holders
-        what = resource_unit(answer.holders[0].resource)
+        what = resource_display_name(answer.holders[0].resource)
         yield KeyFigure(
             count_noun(count, "job"), f"{by_count(count, 'uses', 'use')} {what} that it could have"
         )
@@ -61,8 +61,10 @@ def figures_of_wait(answer: Explanation) -> Iterator[KeyFigure]:
         yield KeyFigure(jobs, "came later and started first")
 
 
-def figures_of_run(answer: Explanation, progress: PodSetProgress, ended: int | None) -> Iterator[KeyFigure]:
-    """The numbers of an object that has started, and perhaps has `ended` (microseconds)."""
+def started_job_figures(
+    answer: Explanation, progress: PodSetProgress, ended: int | None
+) -> Iterator[KeyFigure]:
+    """Yield the headline numbers of a started job: wait, attempts and run time. `ended` is in µs."""
     if progress.started is None:
         return
     yield KeyFigure(format_duration(progress.waited_us), "waited, until", rfc3339(progress.started))
@@ -76,14 +78,14 @@ def figures_of_run(answer: Explanation, progress: PodSetProgress, ended: int | N
         )
 
 
-def figures_of_cluster(state: State) -> list[KeyFigure]:
+def cluster_usage_figures(state: State) -> list[KeyFigure]:
     """Return the use of the scarcest resource; nothing if the Nodes or some of their Pods are unknown."""
     if not state.node_records or lacks_other_namespaces(state, for_certain=True):
         return []
     totals = totals_of(state)
     resource = min(totals.resources, key=gpus_first_key)
     amounts = totals.resources[resource]
-    every = f"{format_amount(resource, amounts.allocatable)} {resource_unit(resource)}"
+    every = f"{format_amount(resource, amounts.allocatable)} {resource_display_name(resource)}"
     return [KeyFigure(format_amount(resource, amounts.in_use), f"of {every} in use in the cluster")]
 
 

@@ -36,7 +36,7 @@ class Links:
         """Link to the page of the object `Kind/namespace/name`."""
         return self.to(_path_of_subject(subject), **query)
 
-    def events(self, subjects: Sequence[str], *, after: int) -> str:
+    def event_stream_url(self, subjects: Sequence[str], *, after: int) -> str:
         """Link to the events about `subjects` after a position; to all events without subjects."""
         return f"{self._prefix}/ganger/v1/log?{urlencode({'after': after, 'subject': subjects}, doseq=True)}"
 

@@ -38,7 +38,7 @@ class MemberNames(NamedTuple):
     pages: Pager
 
 
-def member_page(state: State, kind: Kind, key: str, *, after: int, limit: int) -> MemberNames:
+def paginate_members(state: State, kind: Kind, key: str, *, after: int, limit: int) -> MemberNames:
     """The Pods of a PodGroup or on a node, or the groups right below a composite; at most `limit`
     subjects."""
     what = "Pod"
@@ -56,10 +56,10 @@ def member_page(state: State, kind: Kind, key: str, *, after: int, limit: int) -
     return MemberNames(what, *paginate(subjects, after, limit))
 
 
-def build_listing(
+def build_object_list_page(
     state: State, kind: Kind, now: int, *, after: str, limit: int, sees: Callable[[str], bool]
 ) -> Listing:
-    """At most `limit` objects that the user `sees` after the key `after`, with their lanes at `now` (µs).
+    """Return up to `limit` rows after the key `after`, of objects that the user `sees` at `now` (µs).
 
     A key, unlike a number, stays at its place while objects before it come and go.
     """
@@ -80,7 +80,7 @@ def _pod_group_cells(state: State, key: str, now: int) -> _Cells:
     group, members = state.groups[key], state.members_of(key)
     started = f"{len(members.bound)} of {members.created_count}"
     return _queue_state_text(state, state.forest.root_entity_name(key), now, started=bool(members.bound)), (
-        _policy_text(group, "minCount"),
+        _group_policy_text(group, "minCount"),
         started,
         str(group.priority),
         group.parent or "",
@@ -94,7 +94,7 @@ def _composite_cells(state: State, key: str, now: int) -> _Cells:
     return _queue_state_text(
         state, state.forest.root_entity_name(key, COMPOSITE_POD_GROUP.name), now, started=bool(bound)
     ), (
-        _policy_text(group, "minGroupCount"),
+        _group_policy_text(group, "minGroupCount"),
         f"{bound} of {created}",
         str(group.priority),
         group.parent or "",
@@ -120,7 +120,7 @@ def _pod_state(state: State, pod: Pod, now: int) -> str:
 
 
 def _queue_state_text(state: State, entity: str, now: int, *, started: bool) -> str:
-    """The lane in which `entity` waits. If it does not wait: `started`, or nothing."""
+    """Return the entity's state in the scheduling queue, else `binding`, `started` or an empty text."""
     waiting = state.queue.entities.get(entity)
     if waiting is not None:
         return state.queue.lane_of(waiting, now).value
@@ -129,7 +129,7 @@ def _queue_state_text(state: State, entity: str, now: int, *, started: bool) -> 
     return "started" if started else ""
 
 
-def _policy_text(group: Group, counted: str) -> str:
+def _group_policy_text(group: Group, counted: str) -> str:
     return f"{counted} {group.min_count}" if group.policy == "gang" else group.policy
 
 

@@ -60,7 +60,7 @@ async def render_map_part(
         to_come = (
             None
             if job is None
-            else _map_for_missing_pods(Case(cluster, state, page.moment.now, job), explanation)
+            else _fit_map_for_uncreated_pods(Case(cluster, state, page.moment.now, job), explanation)
         )
         found, attempt = to_come or build_node_map(state, explanation), explanation.attempt
         is_later = (
@@ -76,8 +76,8 @@ async def render_map_part(
     return await page.render_slow_part("map.html", template_values)
 
 
-def _map_for_missing_pods(case: Case, explanation: Explanation) -> NodeMap | None:
-    """Return None if the job has started or has all its Pods, or if they are not known."""
+def _fit_map_for_uncreated_pods(case: Case, explanation: Explanation) -> NodeMap | None:
+    """Map how the job's uncreated Pods would fit; None if it has started, or none are known."""
     if explanation.started:
         return None
     case = case.for_its_scheduler()
@@ -94,13 +94,14 @@ def _with_job_names(cluster_map: NodeMap, titles: GroupTitles) -> NodeMap:
     if sum(len(each.nodes) for each in cluster_map.domains) > FEW_NODES:
         return cluster_map
 
-    def rename_users(node: MappedNode) -> MappedNode:
+    def with_job_names_as_users(node: MappedNode) -> MappedNode:
         return replace(node, holders=tuple(map(titles.job_of, node.holders)))
 
     return replace(
         cluster_map,
         domains=tuple(
-            replace(each, nodes=tuple(map(rename_users, each.nodes))) for each in cluster_map.domains
+            replace(each, nodes=tuple(map(with_job_names_as_users, each.nodes)))
+            for each in cluster_map.domains
         ),
     )
 
@@ -110,7 +111,7 @@ def map_template_values(found: NodeMap) -> dict[str, object]:
     counts = Counter(node.finding for node in nodes)
     ruled_out = Counter(node.reason for node in nodes if node.finding is NodeFit.RULED_OUT)
     best = found.domains[:OPEN_RACKS]
-    shown = [DrawnRack(each, each.nodes[: _open_nodes_per_domain(best)]) for each in best]
+    shown = [DrawnRack(each, each.nodes[: _max_visible_nodes_per_domain(best)]) for each in best]
     rest = [DrawnRack(each.domain, each.domain.nodes[len(each.nodes) :]) for each in shown]
     rest += [DrawnRack(each, each.nodes) for each in found.domains[OPEN_RACKS:MAX_RACKS]]
     folded = list(_truncate_racks(rest, MAX_NODES - _node_count(shown)))
@@ -130,8 +131,8 @@ def map_template_values(found: NodeMap) -> dict[str, object]:
     }
 
 
-def _open_nodes_per_domain(domains: Sequence[MappedDomain]) -> int:
-    """The most nodes of each domain that can be open, so that no domain hides another."""
+def _max_visible_nodes_per_domain(domains: Sequence[MappedDomain]) -> int:
+    """Return how many nodes each domain shows unfolded, so that no domain crowds out another."""
     sizes = [len(each.nodes) for each in domains]
     return next(most for most in range(OPEN_NODES, 0, -1) if sum(min(n, most) for n in sizes) <= OPEN_NODES)
 

@@ -15,7 +15,7 @@ from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame
 from ganger.api.pages.key_figures import KeyFigure
 from ganger.api.pages.paging import paginate, sort_rows
 from ganger.api.pages.quota_bars import BarPart
-from ganger.api.url_parameters import detached_state
+from ganger.api.url_parameters import copy_of_state_as_of
 from ganger.domain.admission.label_selectors import matches_labels, parse_label_selector
 from ganger.domain.gpus.cards import Gpus, filter_gpu_resources, to_card_count
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
@@ -52,8 +52,8 @@ class NodesQuery(BaseModel):
     after: int = Field(0, ge=0)
 
     @classmethod
-    def of(cls, request: Request) -> Self:
-        """All lists share one route, whose rule knows their rights. Raises RequestValidationError."""
+    def from_request(cls, request: Request) -> Self:
+        """Parse the query here, since all lists share one route. Raises RequestValidationError."""
         try:
             return cls.model_validate(dict(request.query_params))
         except ValidationError as wrong:
@@ -62,7 +62,7 @@ class NodesQuery(BaseModel):
 
 
 class _Row(NamedTuple):
-    """`use` describes what `bar` shows. `others` is what is free of devices that are no GPUs."""
+    """One node's row of the table. `use` describes the `bar`; `others` lists free non-GPU devices."""
 
     name: str
     state: str
@@ -80,10 +80,10 @@ def nodes_page(request: Request, cluster: Cluster, query: NodesQuery) -> Respons
     """Render the page. The counts beside states and models are those after a click. Raises BadRequest."""
     if query.state not in ("", *STATES):
         raise bad_value_error("state", query.state, f"must be one of {', '.join(STATES)}")
-    state, now = detached_state(cluster, query.at)
+    state, now = copy_of_state_as_of(cluster, query.at)
     page = PageFrame(request, cluster, query.at, state, now)
-    page.follow_events(WHOLE_CLUSTER)
-    page.preserve_parameters("search", "state", "model")
+    page.enable_live_updates(WHOLE_CLUSTER)
+    page.carry_parameters_into_links("search", "state", "model")
     is_found = _node_search_filter(state, query.search.strip())
     every = sorted(gpu_use_of_nodes(cluster, state, now), key=_ORDERS["name"])
     matching = [each for each in every if is_found(each.name)]
@@ -102,7 +102,7 @@ def nodes_page(request: Request, cluster: Cluster, query: NodesQuery) -> Respons
         total=len(every),
         has_gpus=largest > 0,
         is_partial=is_partial,
-        figures=list(_key_figures(chosen, is_partial=is_partial)),
+        figures=list(_headline_gpu_figures(chosen, is_partial=is_partial)),
         states=[(each, states[each]) for each in STATES if states[each]],
         models=sorted(Counter(each.model for each in in_state if each.model).items()),
         rows=[_node_row(state, each, largest) for each in shown],
@@ -111,7 +111,7 @@ def nodes_page(request: Request, cluster: Cluster, query: NodesQuery) -> Respons
 
 
 def _natural_sort_key(name: str) -> list[int | str]:
-    """`gpu-2` comes before `gpu-10`."""
+    """Return a key that sorts `gpu-2` before `gpu-10`."""
     return [int(part) if index % 2 else part for index, part in enumerate(re.split(r"([0-9]+)", name))]
 
 
@@ -126,7 +126,7 @@ def _node_search_filter(state: State, text: str) -> Callable[[str], bool]:
     return lambda name: matches_labels(selector, state.nodes.facts(name).labels)
 
 
-def _key_figures(nodes: Sequence[NodeUse], *, is_partial: bool) -> Iterator[KeyFigure]:
+def _headline_gpu_figures(nodes: Sequence[NodeUse], *, is_partial: bool) -> Iterator[KeyFigure]:
     if not any(each.gpus or each.failed for each in nodes):
         return
     least, most = (", at least", ", at most") if is_partial else ("", "")

@@ -30,11 +30,11 @@ class PageCache:
         self.job_lists: BoundedStore[Any] = BoundedStore(_LISTS)
         self._projection: tuple[int, int, Projection] | None = None
 
-    def job_projection(self, since: int, within_s: float | None) -> Projection:
-        """Return at least the jobs from `since` on. `end` can be old. Raises Unfinished after `within_s`."""
+    def job_history_since(self, since: int, within_s: float | None) -> Projection:
+        """Return the cached job rows from `since` on (`end` may be old); fail after `within_s` seconds."""
         position = self._cluster.log.head().position
         if (kept := self._projection) is not None and kept[0] == position and kept[1] <= since:
             return kept[2]
-        found = build_projection(self._cluster, since, stop=make_timeout_check(within_s))
-        self._projection = (position, since, found) if len(found.jobs) <= _MAX_CACHED_JOBS else None
-        return found
+        projection = build_projection(self._cluster, since, stop=make_timeout_check(within_s))
+        self._projection = (position, since, projection) if len(projection.jobs) <= _MAX_CACHED_JOBS else None
+        return projection

@@ -12,7 +12,7 @@ T = TypeVar("T")
 
 
 class Pager(NamedTuple):
-    """The page has the items after the first `after`, up to number `until`.
+    """The place of a page in a long list (items `after` + 1 to `until`), and its paging links.
 
     `moves` has the name of each link, and its value for the page's parameter.
     """
@@ -24,7 +24,7 @@ class Pager(NamedTuple):
 
 
 def paginate(items: Sequence[T], after: int, step: int) -> tuple[Sequence[T], Pager]:
-    """`step` items after the first `after`. If the list has become shorter than that, its last page."""
+    """Return the `step` items after the first `after`, and their Pager; past the end, the last page."""
     last = max(len(items) - 1, 0) // step * step
     after = after if after < len(items) else last
     moves: list[tuple[str, int]] = []

@@ -46,7 +46,7 @@ class PlanSeries(NamedTuple):
 
 
 class Point(NamedTuple):
-    """In percent of a panel, from its upper left. A run that leaves jobs without nodes is not `is_whole`."""
+    """One run in a chart panel, in percent from the upper left. `is_whole`: all jobs got nodes."""
 
     x: float
     y: float
@@ -56,7 +56,7 @@ class Point(NamedTuple):
 
 
 class Panel(NamedTuple):
-    """`lines` has the points of each series. `goal` is its depth, if the panel is about that figure."""
+    """The chart of one wait statistic: the points of each series, and the y of the `goal`, if any."""
 
     title: str
     lines: list[list[Point]]
@@ -132,7 +132,7 @@ def _build_panel(
     def y_percent(seconds: float) -> float:
         return round(100 - 100 * log1p(seconds / _LINEAR_S) / log1p(top / _LINEAR_S), 2)
 
-    def point(line: PlanSeries, run: RunFigures) -> Point:
+    def chart_point(line: PlanSeries, run: RunFigures) -> Point:
         text = f"{line.name}, {run.nodes} nodes: {format_seconds(wait_seconds(run))}"
         return Point(
             axis_percent(run.nodes, *nodes),
@@ -144,7 +144,7 @@ def _build_panel(
 
     return Panel(
         _TITLES[figure],
-        [[point(line, run) for run in line.runs] for line in lines],
+        [[chart_point(line, run) for run in line.runs] for line in lines],
         [Tick(y_percent(mark), label) for mark, label in _MARKS.items() if mark <= top],
         None if limit is None else y_percent(limit),
     )

@@ -10,8 +10,8 @@ from pydantic import BaseModel, Field
 from ganger.api.clusters import ExistingCluster
 from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame, page_router
 from ganger.api.pages.paging import paginate
-from ganger.api.tenants.answers import visibility_check
-from ganger.api.url_parameters import detached_state
+from ganger.api.tenants.answers import make_visibility_predicate
+from ganger.api.url_parameters import copy_of_state_as_of
 from ganger.why.quota.listing import FEW_JOBS, QuotaQueue, with_depths
 from ganger.why.quota.tree import build_quota_listing, filter_listing
 
@@ -36,13 +36,13 @@ router = page_router()
 @router.get("/quota")
 def quota(request: Request, served: ExistingCluster, query: Annotated[_Query, Query()]) -> Response:
     """The tree of queues, or the part around one `queue` with all its jobs."""
-    state, now = detached_state(served.cluster, query.at)
+    state, now = copy_of_state_as_of(served.cluster, query.at)
     page = PageFrame(request, served.cluster, query.at, state, now)
-    page.follow_events(WHOLE_CLUSTER)
-    page.preserve_parameters("queue")
+    page.enable_live_updates(WHOLE_CLUSTER)
+    page.carry_parameters_into_links("queue")
     every = build_quota_listing(served.cluster, state, now)
     found = filter_listing(
-        every, sees=None if page.sees_all else visibility_check(request), queue=query.queue
+        every, sees=None if page.sees_all else make_visibility_predicate(request), queue=query.queue
     )
     queues, pages = paginate(list(with_depths(found.queues)), query.after, QUEUES_PER_PAGE)
     return page.render(
@@ -50,14 +50,14 @@ def quota(request: Request, served: ExistingCluster, query: Annotated[_Query, Qu
         title="Quota",
         notes=found.notes,
         queues=[
-            (depth, replace(queue, holders=(), waiters=()), *_queue_job_pages(queue, query))
+            (depth, replace(queue, holders=(), waiters=()), *_paginate_users_and_waiters(queue, query))
             for depth, queue in queues
         ],
         pages=pages,
     )
 
 
-def _queue_job_pages(queue: QuotaQueue, query: _Query) -> tuple[bool, list[object]]:
+def _paginate_users_and_waiters(queue: QuotaQueue, query: _Query) -> tuple[bool, list[object]]:
     """Return whether it is the chosen queue, and a page (else the first few) of its users and waiters."""
     is_chosen = queue.name == query.queue
     parts = ("holders", queue.holders, query.holders), ("waiters", queue.waiters, query.waiters)

@@ -12,7 +12,7 @@ from pydantic import BaseModel, Field
 
 from ganger.api.access import user_access_of
 from ganger.api.clusters import ExistingCluster
-from ganger.api.concurrency_limits import Slots, slots_of
+from ganger.api.concurrency_limits import ConcurrencyLimit, concurrency_limits_of
 from ganger.api.errors import bad_value_error
 from ganger.api.pages.formatting import format_short_time, format_url_time
 from ganger.api.pages.frame import At, PageFrame, PageRoute
@@ -70,12 +70,12 @@ class _Query(BaseModel):
     after: int = Field(0, ge=0)
 
 
-class _SlowPage(PageRoute):
-    def required_slots(self, request: Request) -> Slots:
-        return slots_of(request).questions
+class _LimitedPageRoute(PageRoute):
+    def concurrency_limit_for(self, request: Request) -> ConcurrencyLimit:
+        return concurrency_limits_of(request).questions
 
 
-router = APIRouter(prefix=ROOT, include_in_schema=False, route_class=_SlowPage)
+router = APIRouter(prefix=ROOT, include_in_schema=False, route_class=_LimitedPageRoute)
 
 
 @router.get("/report")
@@ -90,11 +90,13 @@ def report(request: Request, served: ExistingCluster, query: Annotated[_Query, Q
     )
     if until is None and query.at and (since is None or since < now):
         until = now
-    given = {name: value for name in ("since", "until", "by") if (value := request.query_params.get(name))}
+    url_parameters = {
+        name: value for name in ("since", "until", "by") if (value := request.query_params.get(name))
+    }
     by = BY_LABEL + query.label.strip() if query.label else query.by
     check_grouping(by)
-    page.chosen |= given | ({"by": by} if query.label else {})
-    page.echo_parameters(since=query.since or "", until=query.until or "", by=by)
+    page.chosen |= url_parameters | ({"by": by} if query.label else {})
+    page.add_unredacted_values(since=query.since or "", until=query.until or "", by=by)
 
     # The route's rule checks it.
     sees = cache(query.namespace.__eq__ if query.namespace else access.can_see_namespace)
@@ -104,11 +106,11 @@ def report(request: Request, served: ExistingCluster, query: Annotated[_Query, Q
         )
     except ProjectionStopped:
         return page.render("unfinished.html", title="Report")
-    found = build_report(projection, since=since, until=until, by=by, is_shown=sees)
+    totals = build_report(projection, since=since, until=until, by=by, is_shown=sees)
     window = range(EARLIEST if since is None else since, LATEST if until is None else until)
     begin, end = max(window.start, projection.begin), min(window.stop, projection.end)
     jobs = [each for each in projection.jobs if each.created in window and sees(each.namespace)]
-    asked = {
+    json_parameters = {
         "since": None if since is None else format_url_time(since),
         "until": None if until is None else format_url_time(until),
         "namespace": query.namespace,
@@ -119,19 +121,21 @@ def report(request: Request, served: ExistingCluster, query: Annotated[_Query, Q
         presets=list(
             _time_range_presets(projection.begin, min(now, projection.end), None if query.at else now)
         ),
-        summary=summary_sentences(found) if begin < end or found.groups else ["There is nothing to report."],
-        notes=[*found.notes, *([] if access.sees_all or query.namespace else [PARTIAL_REPORT_NOTE])],
-        figures=list(_key_figures(found)),
+        summary=summary_sentences(totals)
+        if begin < end or totals.groups
+        else ["There is nothing to report."],
+        notes=[*totals.notes, *([] if access.sees_all or query.namespace else [PARTIAL_REPORT_NOTE])],
+        figures=list(_headline_report_figures(totals)),
         chart=gpu_chart(projection, begin, end, sees) if begin < end else None,
         longest=longest_waits_chart(
             jobs, TimeWindow(queryable_window(cluster).begin, projection.end), page.now
         ),
         as_json=[
-            (f"by {each}", page.now.api("/report", **asked, by=each))
+            (f"by {each}", page.now.api("/report", **json_parameters, by=each))
             for each in dict.fromkeys((*GROUPINGS, by))
         ],
         label=grouping_label_key(by) or "",
-        **report_table_values(found, by, query.sort, query.after, page),
+        **report_table_values(totals, by, query.sort, query.after, page),
     )
 
 
@@ -151,14 +155,14 @@ def _parse_time_field(cluster: Cluster, field: str, text: str | None) -> int | N
 
 
 def _time_range_presets(begin: int, end: int, now: int | None) -> Iterator[tuple[str, str]]:
-    """Names and values of `since`, for the last hours and days of a source. An age stays right tomorrow."""
+    """Yield the label and `since` value of each preset, such as `last 7 days`. Ages stay valid later."""
     yield "all", ""
     for name, hours in _PRESETS.items():
         if (span := hours * 3_600 * SECOND) < end - begin:
             yield f"last {name}", f"-{hours}h" if end == now else rfc3339(end - span)
 
 
-def _key_figures(totals: Report) -> Iterator[KeyFigure]:
+def _headline_report_figures(totals: Report) -> Iterator[KeyFigure]:
     hours, waits = totals.gpu_hours, totals.total.wait_seconds
     if hours.allocatable and totals.knows_free_gpus:
         yield KeyFigure(format_percent(hours.allocated, hours.allocatable), "of the GPU-hours allocated")
@@ -178,7 +182,7 @@ def _key_figures(totals: Report) -> Iterator[KeyFigure]:
 
 
 class Layer(NamedTuple):
-    """`path` is the upper edge of a namespace, on top of the layers before it. `style` is its CSS class."""
+    """One namespace's area in the stacked GPU chart: its CSS class, and the SVG path of its top edge."""
 
     name: str
     style: str
@@ -186,7 +190,7 @@ class Layer(NamedTuple):
 
 
 class GpuChart(NamedTuple):
-    """Paths are in percent of a panel, from its upper left. A column is its left, its width and its text."""
+    """The chart of allocated and waiting GPUs. Paths are in percent; a column is left, width, tooltip."""
 
     layers: Sequence[Layer]
     allocatable: str
@@ -200,7 +204,7 @@ class GpuChart(NamedTuple):
 
 
 def gpu_chart(projection: Projection, since: int, until: int, sees: Callable[[str], bool]) -> GpuChart | None:
-    """Return None if no node had GPUs and no job asked for any. `since` must be before `until`."""
+    """Chart allocated and waiting GPUs between two different times; None if there are no GPUs at all."""
     step = choose_round_step(since, until, _CHART_COLUMNS)
     edges = [since, *range(since - since % step + step, until, step), until]
     places = [axis_percent(each, since, until) for each in edges]
@@ -253,14 +257,13 @@ def _format_number(value: float) -> str:
 
 
 def _y_axis_scale(most: float, *, lines: int) -> tuple[float, list[Tick]]:
-    """The amount at the top of a panel, a little above `most`, and at most so many round amounts above 0."""
+    """Return the axis maximum, a little above `most`, and up to `lines` round ticks above 0."""
     top = max(most, 1) * 1.08
     step = next(n * 10**power for power in count() for n in (1, 2, 5) if top // (n * 10**power) <= lines)
     return top, [Tick(_y_percent(each, top), f"{each:,}") for each in range(0, int(top) + 1, step)]
 
 
 def _svg_step_path(places: Sequence[float], amounts: Sequence[float], top: float) -> str:
-    """A line from left to right, with a step where the amount changes."""
     runs = groupby(zip(amounts, places[1:], strict=True), lambda each: _y_percent(each[0], top))
     steps = "".join(f"V{depth:g}H{list(run)[-1][1]:g}" for depth, run in runs)
     return f"M0 {_y_percent(amounts[0], top):g}{steps}"
@@ -276,7 +279,7 @@ class _Column(NamedTuple):
     text: Callable[[float], str] = "{:,}".format
 
 
-def _mean_wait_part_s(part: str, group: ReportGroup) -> float:
+def _mean_seconds_in_wait_phase(part: str, group: ReportGroup) -> float:
     """Return the mean of one part of the wait. The three parts add up to the mean wait."""
     return 3_600 * float(getattr(group.wait_hours, part)) / max(group.jobs, 1)
 
@@ -291,13 +294,16 @@ _COLUMNS: Final[Mapping[str, _Column]] = {
         each: _Column(f"{each} wait", attrgetter(f"wait_seconds.{each}"), format_seconds)
         for each in ("median", "p95", "max", "mean")
     },
-    **{each: _Column(f"in {each}", partial(_mean_wait_part_s, each), format_seconds) for each in _WAIT_PARTS},
+    **{
+        each: _Column(f"in {each}", partial(_mean_seconds_in_wait_phase, each), format_seconds)
+        for each in _WAIT_PARTS
+    },
 }
 """The table's columns, by their value of `sort`."""
 
 
-class _Row(NamedTuple):
-    """A part of the `mean` wait is its name, text, left and width, in percent of the longest mean."""
+class _ReportTableRow(NamedTuple):
+    """A row of the report's table. `parts` split the `mean` wait: name, text, left and width in percent."""
 
     name: str
     link: str
@@ -309,7 +315,7 @@ class _Row(NamedTuple):
 def report_table_values(
     report: Report, by: GroupBy, sort: str, after: int, page: PageFrame
 ) -> dict[str, object]:
-    """The values for `report.html`. Raises BadRequest."""
+    """Return the template values of the sorted, paginated table. Raises BadRequest."""
     groups: Sequence[ReportGroup] = report.groups
     left_out = () if by == "model" else ("allocatable", *(_AGGREGATE_COLUMNS if by == "job" else ()))
     columns = {name: each for name, each in _COLUMNS.items() if name not in left_out}
@@ -330,19 +336,19 @@ def report_table_values(
         "heads": [(each.head, name) for name, each in columns.items()],
         "sort": sort,
         "rows": list(_table_rows(shown, by, columns, page)),
-        "total": _Row("total", "", _format_cells(report.total, columns)),
+        "total": _ReportTableRow("total", "", _format_cells(report.total, columns)),
         "pages": pages,
     }
 
 
 def _table_rows(
     groups: Sequence[ReportGroup], by: GroupBy, columns: Mapping[str, _Column], page: PageFrame
-) -> Iterator[_Row]:
+) -> Iterator[_ReportTableRow]:
     longest = max((each.wait_seconds.mean for each in groups), default=0)
     for group in groups:
         parts, left = [], 0.0
         for part in _WAIT_PARTS:
-            if longest and (mean := _mean_wait_part_s(part, group)):
+            if longest and (mean := _mean_seconds_in_wait_phase(part, group)):
                 parts.append((part, f"{part}: {format_seconds(mean)}", left, round(100 * mean / longest, 2)))
                 left = round(left + parts[-1][-1], 2)
         name, link = _group_name(group), ""
@@ -352,7 +358,9 @@ def _table_rows(
             link = page.link_with_parameters({"namespace": name, "by": "job"})
         elif by == "size":
             name += " GPU" if name == "1" else " GPUs"
-        yield _Row(name, link, _format_cells(group, columns), format_seconds(group.wait_seconds.mean), parts)
+        yield _ReportTableRow(
+            name, link, _format_cells(group, columns), format_seconds(group.wait_seconds.mean), parts
+        )
 
 
 def _group_name(group: ReportGroup) -> str:

@@ -16,18 +16,18 @@ from ganger.api.clusters import AllClusters, ExistingCluster, ServedCluster
 from ganger.api.concurrency_limits import has_disconnected
 from ganger.api.errors import bad_value_error
 from ganger.api.pages import find, quota, report, static_files, would_help
-from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame, followed_subjects, page_router
+from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame, page_router, subjects_for_live_updates
 from ganger.api.pages.gantt import render_gantt_part
-from ganger.api.pages.job_list import ORDERS, FirstPage, JobsQuery
+from ganger.api.pages.job_list import ORDERS, JobListPage, JobsQuery
 from ganger.api.pages.key_figures import (
+    cluster_usage_figures,
     describe_job_size,
     ended_pod_figures,
-    figures_of_cluster,
-    figures_of_run,
-    figures_of_wait,
+    started_job_figures,
+    waiting_job_figures,
 )
 from ganger.api.pages.links import Links
-from ganger.api.pages.lists import LISTED_KINDS, build_listing, member_page
+from ganger.api.pages.lists import LISTED_KINDS, build_object_list_page, paginate_members
 from ganger.api.pages.node_map import render_map_part
 from ganger.api.pages.nodes import NodesQuery, nodes_page
 from ganger.api.pages.paging import validate_sort
@@ -36,7 +36,7 @@ from ganger.api.pages.story import render_story_part
 from ganger.api.pages.templating import LATER_MARKER, stream_page_parts
 from ganger.api.pages.would_help import remedies_template_values, render_remedies_part
 from ganger.api.subjects import parse_path_kind
-from ganger.api.tenants.answers import visibility_check
+from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import state_as_of, state_for_user
 from ganger.domain.describing.figures import VerdictKind, format_subject
 from ganger.domain.errors import NotFound
@@ -124,10 +124,10 @@ def jobs(request: Request, served: ExistingCluster, query: Annotated[JobsQuery, 
     """The first page. Alerts link to it as `/why`."""
     validate_sort(ORDERS, query.sort)
     with state_as_of(served.cluster, query.at) as (state, now):
-        in_use = figures_of_cluster(state)
+        in_use = cluster_usage_figures(state)
         page = PageFrame(request, served.cluster, query.at, state, now)
-        page.follow_events(WHOLE_CLUSTER)
-    first = FirstPage(request, served, page, query)
+        page.enable_live_updates(WHOLE_CLUSTER)
+    first = JobListPage(request, served, page, query)
     return stream_page_parts(
         page.render("jobs.html", title="Jobs", later=LATER_MARKER),
         partial(page.render_slow_part, "job_list.html", partial(first.job_list_values, in_use)),
@@ -146,7 +146,7 @@ def decisions(
     """All attempts, newest first."""
     with state_as_of(served.cluster, at) as (state, now):
         page = PageFrame(request, served.cluster, at, state, now)
-        page.follow_events(WHOLE_CLUSTER)
+        page.enable_live_updates(WHOLE_CLUSTER)
     last = page.position if before is None else min(before - 1, page.position)
     found = list(islice(_visible_decisions(request, served.cluster, last), ROWS_PER_PAGE + 1))
     return page.render(
@@ -164,19 +164,19 @@ def objects(request: Request, served: ExistingCluster, kind: str, at: At = None,
             f"there are lists of {', '.join(each.plural for each in LISTED_KINDS)}"
         )
     if wanted is NODE:
-        return nodes_page(request, served.cluster, NodesQuery.of(request))
+        return nodes_page(request, served.cluster, NodesQuery.from_request(request))
     with state_for_user(request, served.cluster, at) as (state, now):
-        found = build_listing(
-            state, wanted, now, after=after, limit=ROWS_PER_PAGE, sees=visibility_check(request)
+        listing = build_object_list_page(
+            state, wanted, now, after=after, limit=ROWS_PER_PAGE, sees=make_visibility_predicate(request)
         )
         page = PageFrame(request, served.cluster, at, state, now)
-        page.follow_events(WHOLE_CLUSTER)
+        page.enable_live_updates(WHOLE_CLUSTER)
     name = (
         "Workloads and PodGroups"
         if wanted is POD_GROUP and page.has_workloads
         else wording.plural(wanted.name)
     )
-    return page.render("objects.html", title=name, listing=found)
+    return page.render("objects.html", title=name, listing=listing)
 
 
 @router.get("/namespaces/{namespace}/{kind}/{name}")
@@ -199,11 +199,11 @@ def one_cluster_wide(
 
 
 def _render_job_page(request: Request, served: ServedCluster, named: Ref, query: _ObjectQuery) -> Response:
-    """`named` has the kind as the path spells it. A job that left only its Pods gets the page of one."""
-    cluster, sees = served.cluster, visibility_check(request)
+    """Render the page of a job; if only its Pods are left, that of one. `named` has the URL's kind."""
+    cluster, sees = served.cluster, make_visibility_predicate(request)
     with state_as_of(cluster, query.at) as (state, now):
         page = PageFrame(request, cluster, query.at, state, now)
-        page.follow_events(WHOLE_CLUSTER)
+        page.enable_live_updates(WHOLE_CLUSTER)
         job = JobFinder(cluster, state, named.namespace, only=True).find_in_namespace(named.kind, named.name)
     if not isinstance(job, Ref):
         return _render_object_page(request, served, job[0].kind, job[0].key, query)
@@ -257,11 +257,11 @@ def _render_object_page(
     cluster, subject = served.cluster, f"{kind.name}/{key}"
     with state_as_of(served.cluster, at) as (state, now):
         page = PageFrame(request, served.cluster, at, state, now)
-        page.follow_events(followed_subjects(state, kind, key))
-        members = member_page(state, kind, key, after=query.members, limit=MEMBERS_PER_PAGE)
+        page.enable_live_updates(subjects_for_live_updates(state, kind, key))
+        members = paginate_members(state, kind, key, after=query.members, limit=MEMBERS_PER_PAGE)
         progress = progress_of(state, subject)
     query.configure_page(page, subject)
-    sees, position = visibility_check(request), None if at is None else page.position
+    sees, position = make_visibility_predicate(request), None if at is None else page.position
     explanation = why(cluster, kind, key, position=position, now=now, level=level, sees=sees)
     stored = list(
         stored_events_of(cluster.log, kind, key, after=after, until=page.position, limit=ROWS_PER_PAGE + 1)
@@ -280,9 +280,9 @@ def _render_object_page(
         level=level,
         after=after,
         members=members,
-        history=_group_similar_entries(to_history_entries(stored[:ROWS_PER_PAGE], subject, cluster.event)),
+        history=_group_by_type_and_time(to_history_entries(stored[:ROWS_PER_PAGE], subject, cluster.event)),
         more=stored[ROWS_PER_PAGE - 1].position if len(stored) > ROWS_PER_PAGE else None,
-        **_page_header_values(cluster, explanation, progress),
+        **_job_size_and_headline_figures(cluster, explanation, progress),
     )
     question = HelpQuestion(kind, key, None if at is None else page.moment)
     parts = [partial(render_remedies_part, request, served, page, question, explanation)] if waits else []
@@ -301,15 +301,15 @@ def _render_object_page(
     return stream_page_parts(answer, *parts) if parts else answer
 
 
-def _group_similar_entries(history: Iterable[HistoryEntry]) -> list[list[HistoryEntry]]:
+def _group_by_type_and_time(history: Iterable[HistoryEntry]) -> list[list[HistoryEntry]]:
     """Group neighbouring entries of one type and one time, such as the creation of all members."""
     return [list(run) for _, run in groupby(history, lambda entry: (entry.type, entry.at))]
 
 
-def _page_header_values(
+def _job_size_and_headline_figures(
     cluster: Cluster, answer: Explanation, progress: PodSetProgress | None
 ) -> dict[str, object]:
-    figures = figures_of_wait(answer)
+    figures = waiting_job_figures(answer)
     if progress is None:
         is_gone = answer.waiting_since is None
         phases = (
@@ -318,7 +318,7 @@ def _page_header_values(
     else:
         phases = progress.phases
         if answer.waiting_since is None:
-            figures = figures_of_run(answer, progress, progress.end_time(cluster.log))
+            figures = started_job_figures(answer, progress, progress.end_time(cluster.log))
     return {
         "size": () if progress is None else describe_job_size(progress),
         "figures": [*figures, *(ended_pod_figures(phases) if phases else ())],
@@ -333,7 +333,10 @@ class _Decision(NamedTuple):
 def _visible_decisions(request: Request, cluster: Cluster, until: int) -> Iterator[_Decision]:
     """The attempts that the user sees up to position `until`, newest first."""
     event_at = cache(cluster.event)  # many refer to the findings of an earlier one
-    sees, limit = visibility_check(request), ROWS_PER_PAGE + 1 if user_access_of(request).sees_all else None
+    sees, limit = (
+        make_visibility_predicate(request),
+        ROWS_PER_PAGE + 1 if user_access_of(request).sees_all else None,
+    )
     for stored in newest_decisions(cluster, until=until, limit=limit):
         entity = decode_decision(stored).entity
         if sees(entity):

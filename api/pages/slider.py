@@ -20,10 +20,10 @@ from ganger.api.pages.timeline_chart import (
     backlog_chart_view,
     build_chart,
     choose_chart_view,
+    column_index_of_moment,
     column_start_times,
-    shown_column,
 )
-from ganger.api.url_parameters import parse_time, resolve_alias
+from ganger.api.url_parameters import parse_time, pick_aliased_parameter
 from ganger.history.timeline import GangTimeline, TimeWindow, moments_at, queryable_window, window_of_log
 from ganger.report.projection import ProjectionStopped
 from ganger.worker.cluster import Cluster
@@ -40,23 +40,23 @@ async def render_timeline_part(
 ) -> str:
     """Chart the cluster since the log begins, or during a job. The first chart of a long log is slow."""
     return await page.render_slow_part(
-        "timeline.html", partial(_timeline_values, request, served, page, life)
+        "timeline.html", partial(_timeline_template_values, request, served, page, life)
     )
 
 
-def _timeline_values(
+def _timeline_template_values(
     request: Request, served: ServedCluster, page: PageFrame, life: Life | None
 ) -> dict[str, object]:
     cluster = served.cluster
     head, possible = cluster.log.head(), queryable_window(cluster)
     whole = window_of_log(cluster, possible)
     if head.at == whole.begin and page.has_queues:
-        return _saved_cluster_values(request, served, page)
+        return _backlog_chart_values_of_dump(request, served, page)
     gang = None if life is None else life(possible)
     usual = whole if gang is None else gang.window
     if page.position < head.position and "at" in page.chosen:
         usual = usual.extended_to(whole.clamp(page.moment.now))
-    chosen = _chosen_window(cluster, page.chosen, whole, possible)
+    chosen = _parse_time_window(cluster, page.chosen, whole, possible)
     window = chosen or usual
     starts = column_start_times(window)
     times = [possible.clamp(each) for each in starts]
@@ -68,7 +68,7 @@ def _timeline_values(
     attempts = [] if gang is None else gang.attempts
     created = possible.begin if gang is None else gang.created  # before that, a gang has no page
     return {
-        "chart": chart._replace(shown=shown_column(chart, page.moment, moments[-1].position)),
+        "chart": chart._replace(shown=column_index_of_moment(chart, page.moment, moments[-1].position)),
         "is_one_moment": head.at == whole.begin,
         **view.template_values(),
         "first": min(max((created - starts.start) // starts.step, 0), len(starts)),
@@ -85,11 +85,13 @@ def _timeline_values(
     }
 
 
-def _saved_cluster_values(request: Request, served: ServedCluster, page: PageFrame) -> dict[str, object]:
+def _backlog_chart_values_of_dump(
+    request: Request, served: ServedCluster, page: PageFrame
+) -> dict[str, object]:
     """Chart the backlog of a saved cluster: it has no past, but its objects show since when jobs wait."""
     end, is_shown = served.cluster.log.head().at, user_access_of(request).can_see_namespace
     try:
-        projection = served.pages.job_projection(0, page.time_budget_s(served.pages))
+        projection = served.pages.job_history_since(0, page.time_budget_s(served.pages))
     except ProjectionStopped:
         return {"chart": None, "is_unfinished": True}
     waiting = (job for job in projection.jobs if job.started is None and job.ended is None)
@@ -106,12 +108,12 @@ def _saved_cluster_values(request: Request, served: ServedCluster, page: PageFra
     }
 
 
-def _chosen_window(
+def _parse_time_window(
     cluster: Cluster, query: Mapping[str, str], whole: TimeWindow, possible: TimeWindow
 ) -> TimeWindow | None:
     """The window in `query`, None if it has neither end. Raises BadRequest, Expired as `parse_time`."""
-    since = resolve_alias("since", query.get("since"), "from", query.get("from"))
-    until = resolve_alias("until", query.get("until"), "to", query.get("to"))
+    since = pick_aliased_parameter("since", query.get("since"), "from", query.get("from"))
+    until = pick_aliased_parameter("until", query.get("until"), "to", query.get("to"))
     begin, end = parse_time(cluster, *since), parse_time(cluster, *until)
     if begin is None and end is None:
         return None
@@ -141,6 +143,6 @@ def _pan_and_zoom_links(page: PageFrame, window: TimeWindow, whole: TimeWindow) 
 
 
 def _window_link(page: PageFrame, window: TimeWindow, whole: TimeWindow) -> str:
-    """The page with another window. One that ends with the log has no `to`, so that it grows with the log."""
+    """Link to this page with another time window. One that ends with the log has no `to`, so it grows."""
     end = None if window.end == whole.end else format_url_time(window.end)
     return page.link_with_parameters(_NO_WINDOW | {"from": format_url_time(window.begin), "to": end})

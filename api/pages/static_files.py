@@ -35,7 +35,7 @@ def icon(request: Request) -> Response:
 
 
 def _etag_response(request: Request, body: bytes, media_type: str) -> Response:
-    """`body`, or 304 if the browser has it. Browsers ask each time, so an upgrade leaves no old file."""
+    """Respond with `body` and its ETag, or 304. Browsers always revalidate, so upgrades show at once."""
     tag = f'"{sha256(body).hexdigest()}"'
     headers = {"ETag": tag, "Cache-Control": "no-cache", "X-Content-Type-Options": "nosniff"}
     if tag in request.headers.get("if-none-match", ""):

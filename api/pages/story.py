@@ -6,7 +6,7 @@ from fastapi import Request
 
 from ganger.api.pages.frame import PageFrame
 from ganger.api.pages.paging import paginate
-from ganger.api.tenants.answers import visibility_check
+from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.domain.findings.phrase import Ref
 from ganger.why.story.excerpt import Excerpt, ExcerptBound
 from ganger.why.story.rivals import Rivals
@@ -21,13 +21,13 @@ RIVALS_PER_PAGE: Final = 20
 async def render_story_part(
     request: Request, cluster: Cluster, page: PageFrame, job: Ref, after: int, after_rivals: int
 ) -> str:
-    """The items after the position `after`, up to the page's moment. It skips `after_rivals` jobs."""
+    """Render the job's history after position `after`, and its competitors after `after_rivals`."""
 
     def template_values() -> dict[str, object]:
         page.chosen |= {"story": str(after)} if after else {}
         last = cluster.log.get(page.position) if "at" in page.chosen else None
         excerpt = Excerpt(cluster, job, until=None if last is None else ExcerptBound(last.at, last.position))
-        rivals, sees = Rivals(), visibility_check(request)
+        rivals, sees = Rivals(), make_visibility_predicate(request)
         story = build_story_page(
             excerpt, after=after, limit=ITEMS_PER_PAGE, sees=sees, on_rivals=rivals.merge
         )

@@ -81,7 +81,7 @@ _environment.filters |= {
     "time": formatting.html_time_element,
     "duration": format_duration,
     "name": formatting.display_name,
-    "unit": formatting.resource_unit,
+    "unit": formatting.resource_display_name,
     "with_gpus": formatting.shorten_gpu_amounts,
     "with_unit": formatting.amount_with_unit,
     "amount": _format_amount,
@@ -90,7 +90,7 @@ _environment.filters |= {
     "tried_when": describe_retry_triggers,
     "waiting": describe_wait,
     "what_happened": _event_summary_text,
-    "whole_times": formatting.mark_up_times,
+    "whole_times": formatting.wrap_times_in_html,
 }
 
 

@@ -38,7 +38,7 @@ def axis_percent(time_us: int, begin_us: int, end_us: int) -> float:
 
 
 def _tick_candidates(begin: int, end: int) -> Iterator[tuple[Sequence[int], str]]:
-    """Round times and the format of their labels, for ever longer distances."""
+    """Yield lists of round times, each with its label format, for ever larger steps."""
     for unit, factors, label in _STEPS:
         for factor in factors:
             yield _multiples_in_range(unit * factor, begin, end), label

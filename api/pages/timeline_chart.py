@@ -10,7 +10,7 @@ from fastapi import Request
 
 from ganger.api.access import user_access_of
 from ganger.api.clusters import ServedCluster
-from ganger.api.pages.formatting import CARDS, JOBS, format_short_time, resource_unit
+from ganger.api.pages.formatting import CARDS, JOBS, format_short_time, resource_display_name
 from ganger.api.pages.frame import PageFrame
 from ganger.api.pages.time_axis import Tick, time_ticks
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
@@ -43,7 +43,7 @@ _NO_AMOUNTS: Final = ResourceInTime(allocatable=0, in_use=0, waiting=0)
 
 
 class Column(NamedTuple):
-    """The cluster at `time`, in microseconds. `text` has the time and the amounts."""
+    """One column of the timeline chart: its `time` in µs, and a tooltip with the time and amounts."""
 
     time: int
     text: str
@@ -85,13 +85,13 @@ def column_start_times(window: TimeWindow) -> range:
     return range(window.begin - window.begin % step, window.end + -window.end % step + step, step)
 
 
-def _resources_in(moments: Iterable[TimelineMoment]) -> list[str]:
+def _resource_names_in(moments: Iterable[TimelineMoment]) -> list[str]:
     """The resources that nodes have or Pods request at one of `moments`, GPUs first."""
     names = {name for each in moments for name, amount in each.resources.items() if amount != _NO_AMOUNTS}
     return sorted(names, key=gpus_first_key)
 
 
-def _resource_levels(moments: Iterable[TimelineMoment], resource: str) -> list[Level]:
+def _resource_amounts_over_time(moments: Iterable[TimelineMoment], resource: str) -> list[Level]:
     """The amounts of one resource, or of CARDS."""
     amounts = (
         (each.gpus if resource == CARDS else each.resources.get(resource)) or _NO_AMOUNTS for each in moments
@@ -100,7 +100,7 @@ def _resource_levels(moments: Iterable[TimelineMoment], resource: str) -> list[L
 
 
 def build_chart(starts: range, times: Sequence[int], levels: Sequence[Level], resource: str) -> Chart:
-    """The chart with one of `levels`, taken at one of `times`, for each of `starts`."""
+    """Build the chart of `resource`, with a column for each of `starts`, `times` and `levels`."""
     requested = [each.in_use + each.waiting for each in levels]
     most = max(each.allocatable for each in levels)
     top = max(most, *requested)
@@ -111,7 +111,10 @@ def build_chart(starts: range, times: Sequence[int], levels: Sequence[Level], re
         columns=[
             Column(
                 time,
-                f"{format_short_time(rfc3339(time), seconds=seconds)}: {_describe_level(level, resource)}",
+                (
+                    f"{format_short_time(rfc3339(time), seconds=seconds)}: "
+                    f"{_describe_used_and_waiting(level, resource)}"
+                ),
             )
             for time, level in zip(times, levels, strict=True)
         ],
@@ -125,9 +128,11 @@ def build_chart(starts: range, times: Sequence[int], levels: Sequence[Level], re
 
 
 def attempt_marks(chart: Chart, attempts: Iterable[AttemptInTime]) -> Iterator[AttemptMark]:
-    """A mark for each column with attempts."""
+    """Yield one mark for each chart column that has scheduling attempts."""
     inside = (each for each in attempts if chart.starts.start <= parse_rfc3339(each.time) < chart.starts.stop)
-    for column, group in groupby(inside, lambda each: _column_at(chart.columns, parse_rfc3339(each.time))):
+    for column, group in groupby(
+        inside, lambda each: _column_index_at(chart.columns, parse_rfc3339(each.time))
+    ):
         tried = list(group)
         last = tried[-1]
         when = format_short_time(last.time, seconds=True)
@@ -139,15 +144,15 @@ def _format_amount(resource: str, amount: float) -> str:
     return format_gpus(amount) if resource in (CARDS, JOBS) else format_amount(resource, int(amount))
 
 
-def _describe_level(level: Level, resource: str) -> str:
+def _describe_used_and_waiting(level: Level, resource: str) -> str:
     has, used, waiting, queued = (_format_amount(resource, each) for each in level)
     in_queue = f" ({queued} not yet admitted)" if level.queued else ""
     if resource == JOBS:
         return f"{count_noun(int(level.in_use), 'job')} started, {waiting} waiting{in_queue}"
-    return f"{used} of {has} {resource_unit(resource)} in use, {waiting} waiting{in_queue}"
+    return f"{used} of {has} {resource_display_name(resource)} in use, {waiting} waiting{in_queue}"
 
 
-def shown_column(chart: Chart, shown: Moment, last_position: int) -> int | None:
+def column_index_of_moment(chart: Chart, shown: Moment, last_position: int) -> int | None:
     """The column of the page's moment, None if the chart ends before it or begins after it.
 
     The last column can be the present, which is a little later than the page. So it stands for each moment
@@ -156,16 +161,15 @@ def shown_column(chart: Chart, shown: Moment, last_position: int) -> int | None:
     starts, columns = chart.starts, chart.columns
     if shown.position == last_position and shown.now > starts[-1] - starts.step:
         return len(columns) - 1
-    return _column_at(columns, shown.now) if columns[0].time <= shown.now < starts.stop else None
+    return _column_index_at(columns, shown.now) if columns[0].time <= shown.now < starts.stop else None
 
 
-def _column_at(columns: Sequence[Column], time: int) -> int:
+def _column_index_at(columns: Sequence[Column], time: int) -> int:
     """The last column that does not begin after `time`."""
     return bisect_right(columns, time, key=lambda each: each.time) - 1
 
 
 def _svg_step_path(amounts: Sequence[float], allocatable: float, top: float) -> str:
-    """A line from left to right, with a step where the amount changes."""
     depths = [_y_coordinate(each, allocatable, top) for each in amounts]
     return f"M0 {depths[0]:g}" + "".join(f"V{depth:g}h{len(list(run))}" for depth, run in groupby(depths))
 
@@ -193,7 +197,7 @@ def _y_axis_ticks(resource: str, allocatable: float, top: float) -> Iterator[Tic
             0, _format_amount(resource, top) + (" (smaller scale)" if 0 < 2 * allocatable < top else "")
         )
     if allocatable:
-        yield Tick(depth, f"{_format_amount(resource, allocatable)} {resource_unit(resource)}")
+        yield Tick(depth, f"{_format_amount(resource, allocatable)} {resource_display_name(resource)}")
 
 
 # What the chart of a cluster over time shows: a resource, GPU cards, or the number of jobs.
@@ -203,7 +207,7 @@ def _y_axis_ticks(resource: str, allocatable: float, top: float) -> Iterator[Tic
 
 
 class ChartView(NamedTuple):
-    """The `levels` of one of `resources`. It `is_unfinished` if jobs in queues were not counted in time."""
+    """The series that the chart shows, and the choices. `is_unfinished`: counting queued jobs timed out."""
 
     resources: Sequence[str]
     resource: str
@@ -241,29 +245,29 @@ def choose_chart_view(
     times: Sequence[int],
     moments: Sequence[TimelineMoment],
 ) -> ChartView:
-    """The view that the user chose, or else the first. `moments` are the totals at `times`."""
-    resources, chosen = _resources_in(moments), page.chosen.get("resource")
+    """Return the series of the resource that the user chose, else of the first, at `times`."""
+    resources, chosen = _resource_names_in(moments), page.chosen.get("resource")
     if page.has_queues:
         try:
-            projection = served.pages.job_projection(times[0], page.time_budget_s(served.pages))
+            projection = served.pages.job_history_since(times[0], page.time_budget_s(served.pages))
         except ProjectionStopped:
             chosen = None if chosen in (CARDS, JOBS) else chosen
-            return _view_from_totals(moments, resources, chosen)._replace(is_unfinished=True)
+            return _view_of_pod_requests(moments, resources, chosen)._replace(is_unfinished=True)
         view = backlog_chart_view(request, page, projection, times)
         every = [*view.resources, *resources]
         if chosen in (None, *view.resources):
             return view._replace(resources=every)
         note = "This counts the requests of Pods. A job that waits in a queue mostly has none."
-        return _view_from_totals(moments, every, chosen)._replace(note=note)
+        return _view_of_pod_requests(moments, every, chosen)._replace(note=note)
     if not page.sees_all:
-        return _view_from_totals(moments, resources, chosen)
+        return _view_of_pod_requests(moments, resources, chosen)
     counted = moments_with_gpus(served.cluster, moments, is_asked=chosen == CARDS)
     if counted is None:  # it takes long, so the cards come last
-        return _view_from_totals(moments, [*resources, CARDS] if resources else [], chosen)
+        return _view_of_pod_requests(moments, [*resources, CARDS] if resources else [], chosen)
     if chosen == CARDS or any(each.has_other_gpus for each in counted.moments):
-        view = _view_from_totals(counted.moments, [CARDS, *resources], chosen)
+        view = _view_of_pod_requests(counted.moments, [CARDS, *resources], chosen)
         return view._replace(note=counted.guessed if view.resource == CARDS else "")
-    return _view_from_totals(moments, resources, chosen)
+    return _view_of_pod_requests(moments, resources, chosen)
 
 
 def backlog_chart_view(
@@ -283,10 +287,10 @@ def backlog_chart_view(
     )
 
 
-def _view_from_totals(
+def _view_of_pod_requests(
     moments: Sequence[TimelineMoment], resources: Sequence[str], chosen: str | None
 ) -> ChartView:
     resource = chosen or next(iter(resources), CPU)
     if resource not in (*resources, CPU):
         resource = ""  # any word of the user: to hide a name in it would confirm a guess
-    return ChartView(resources, resource, _resource_levels(moments, resource))
+    return ChartView(resources, resource, _resource_amounts_over_time(moments, resource))

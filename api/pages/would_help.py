@@ -17,7 +17,7 @@ from ganger.api.pages.links import Links, object_path
 from ganger.api.pages.templating import LATER_MARKER, stream_page_parts
 from ganger.api.pages.time_axis import axis_percent, time_ticks
 from ganger.api.subjects import parse_path_kind
-from ganger.api.tenants.answers import visibility_check
+from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import state_as_of
 from ganger.domain.describing.figures import format_subject
 from ganger.domain.findings.finding import WAIT_FOR_JOBS
@@ -45,10 +45,10 @@ _NO_AMOUNTS: Final = ResourceInTime(allocatable=0, in_use=0, waiting=0)
 async def render_remedies_part(
     request: Request, served: ServedCluster, page: PageFrame, question: HelpQuestion, shown: Explanation
 ) -> str:
-    """Return the part with what would help an object, whose page has `shown` an answer without a search."""
+    """Search for remedies and render them. `shown` is the explanation that the page already has."""
 
     def search_remedies() -> dict[str, object]:
-        sees = visibility_check(request)
+        sees = make_visibility_predicate(request)
         found = served.help.why(question, partial(has_disconnected, request), sees=sees)
         linked = [
             name for name, each in proved_remedies_by_name(found, sees).items() if each.kind != WAIT_FOR_JOBS
@@ -92,15 +92,15 @@ def what_if(
     key = found.key_of(namespace, name)
     with state_as_of(served.cluster, at) as (state, now):
         page = PageFrame(request, served.cluster, at, state, now)
-    page.echo_parameters(change=change)
+    page.add_unredacted_values(change=change)
     question = HelpQuestion(found, key, None if at is None else page.moment)
     explanation = why(served.cluster, found, key, position=None if at is None else page.position, level=0)
 
     def comparison_values() -> dict[str, object]:
         tried = served.trials.simulate_remedy(
-            question, change, partial(has_disconnected, request), visibility_check(request)
+            question, change, partial(has_disconnected, request), make_visibility_predicate(request)
         )
-        view = TrialView(tried, Links(request, at))
+        view = RemedyComparisonView(tried, Links(request, at))
         return {"tried": tried, "view": view, "is_observed": served.cluster.is_observed}
 
     answer = page.render(
@@ -114,7 +114,7 @@ def what_if(
 
 
 class TwoCurves(NamedTuple):
-    """One amount in both forks, as SVG paths in a square of 100. `most` is the amount at its top."""
+    """One amount without and with the change, as SVG paths in a square of 100 whose top is `most`."""
 
     label: str
     kind: str
@@ -123,8 +123,8 @@ class TwoCurves(NamedTuple):
     changed: str
 
 
-class TrialView:
-    """Formats the result `tried` for `comparison.html`."""
+class RemedyComparisonView:
+    """Formats the simulation without and with a remedy, for `comparison.html`."""
 
     def __init__(self, tried: TriedHelp, links: Links) -> None:
         self._tried = tried
@@ -140,7 +140,7 @@ class TrialView:
     def result(self) -> str:
         """A sentence such as `train starts at once instead of after 9.8 days.`"""
         name, start, without = (
-            _short_name(self._tried.object),
+            _name_without_namespace(self._tried.object),
             self._tried.start_with,
             self._tried.start_without,
         )
@@ -175,7 +175,7 @@ class TrialView:
         return [format_json_or_yaml(each, "yaml") for each in documents]
 
     def curves(self) -> Iterator[TwoCurves]:
-        """How much of the resource is in use, and how much pending Pods request."""
+        """Yield the curves of the resource in use, and of what pending Pods request."""
         resource, moments = self._tried.resource, self._tried.moments
         without = [each.without.get(resource, _NO_AMOUNTS) for each in moments]
         changed = [each.changed.get(resource, _NO_AMOUNTS) for each in moments]
@@ -194,8 +194,8 @@ class TrialView:
             first = next(iter(job.without.periods), None)
             comes_later = first is not None and first.begin != self._tried.fork.time
             link = self._links.of(job.job, at=None) if comes_later else self._links.of(job.job)
-            rows.append(BarRow(_short_name(job.job), link, "without", _bar_periods(job.without)))
-            rows.append(BarRow(_describe_effect(job), "", "with", _bar_periods(job.changed)))
+            rows.append(BarRow(_name_without_namespace(job.job), link, "without", _bar_periods(job.without)))
+            rows.append(BarRow(_describe_gain_or_loss(job), "", "with", _bar_periods(job.changed)))
         return BarChart(rows, self._begin, self._end)
 
     def _svg_step_path(self, amounts: Sequence[int], most: int) -> str:
@@ -208,7 +208,7 @@ class TrialView:
         return f"M0 {heights[0]}{''.join(steps)}H100"
 
 
-def _short_name(subject: str) -> str:
+def _name_without_namespace(subject: str) -> str:
     return subject.rpartition("/")[2]
 
 
@@ -216,8 +216,7 @@ def _start_delay_text(start: StartInFork) -> str:
     return "at once" if start.after_us < SECOND else f"after {format_duration(start.after_us)}"
 
 
-def _describe_effect(job: AffectedJob) -> str:
-    """Describe by how much a job gains or loses."""
+def _describe_gain_or_loss(job: AffectedJob) -> str:
     pods, longer, left_waiting = job.loss
     if job.deleted_pods:
         return f"{count_noun(job.deleted_pods, 'Pod')} deleted"

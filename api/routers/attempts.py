@@ -10,12 +10,12 @@ from fastapi.responses import Response
 
 from ganger.advising.logged_advice import ADVISED, newest_decisions
 from ganger.api.clusters import ExistingCluster
-from ganger.api.concurrency_limits import ScanRoute
+from ganger.api.concurrency_limits import LogScanRoute
 from ganger.api.errors import bad_value_error
-from ganger.api.replies import bytes_reply, encode_log_item, encode_log_page
-from ganger.api.schemas import AttemptPage, AttemptRecord, route_responses
+from ganger.api.replies import encode_log_item, encode_log_page, raw_json_reply
+from ganger.api.schemas import AttemptPage, AttemptRecord, openapi_responses
 from ganger.api.subjects import parse_subject
-from ganger.api.tenants.answers import visibility_check
+from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import After, Limit, Position, check_not_future
 from ganger.domain.describing.event_summaries import OUTCOME_LABELS
 from ganger.domain.errors import NotFound
@@ -25,7 +25,7 @@ from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT, EventLog
 from ganger.worker.cluster import Cluster
 
-router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=ScanRoute)
+router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LogScanRoute)
 
 
 class _Payload(msgspec.Struct, rename="camel"):
@@ -52,7 +52,7 @@ Outcome = Annotated[str | None, Query(description=f"only attempts with this outc
 @router.get(
     "/attempts",
     summary="Attempts, newest first",
-    responses=route_responses(AttemptPage, 400, 404, 410, 429),
+    responses=openapi_responses(AttemptPage, 400, 404, 410, 429),
 )
 def attempts(
     request: Request,
@@ -70,16 +70,18 @@ def attempts(
     served.cluster.refresh_if_empty()
     until = None if before is None else before - 1
     subject = None if entity is None else parse_subject(request, entity)
-    found = _matching_attempts(served.cluster, subject, outcome, after, until, visibility_check(request))
+    found = _matching_attempts(
+        served.cluster, subject, outcome, after, until, make_visibility_predicate(request)
+    )
     page = list(islice(found, limit))
     more = len(page) == limit and next(found, None) is not None
-    return bytes_reply(encode_log_page(page, next=page[-1].position if more else None))
+    return raw_json_reply(encode_log_page(page, next=page[-1].position if more else None))
 
 
 @router.get(
     "/attempts/{position}",
     summary="One attempt",
-    responses=route_responses(AttemptRecord, 400, 404),
+    responses=openapi_responses(AttemptRecord, 400, 404),
 )
 def attempt(served: ExistingCluster, position: Position) -> Response:
     """The attempt at a position with its decision, and the earlier attempt whose findings it repeats."""
@@ -91,10 +93,12 @@ def attempt(served: ExistingCluster, position: Position) -> Response:
     findings = None if same_as is None else log.get(same_as)
     body = b'{"attempt":%b,"decided":[%b],"findings":%b}' % (
         encode_log_item(event),
-        b",".join(map(encode_log_item, _rest_of_batch(log, position) if event.type == ATTEMPT else ())),
+        b",".join(
+            map(encode_log_item, _later_events_of_same_batch(log, position) if event.type == ATTEMPT else ())
+        ),
         b"null" if findings is None else encode_log_item(findings),
     )
-    return bytes_reply(body)
+    return raw_json_reply(body)
 
 
 def _matching_attempts(
@@ -121,7 +125,7 @@ def _matching_attempts(
                 yield event
 
 
-def _rest_of_batch(log: EventLog, first: int) -> Iterator[StoredEvent]:
+def _later_events_of_same_batch(log: EventLog, first: int) -> Iterator[StoredEvent]:
     for event in log.read(first):
         if decode_line(event.line).batch != first:
             return

@@ -5,15 +5,15 @@ from fastapi.responses import Response
 
 from ganger.api.bodies import MEDIA_TYPES, read_manifest
 from ganger.api.clusters import AnyCluster, ExistingCluster
-from ganger.api.concurrency_limits import PastRoute
+from ganger.api.concurrency_limits import PastStateRoute
 from ganger.api.kubernetes import writing
 from ganger.api.replies import json_reply
 from ganger.api.routers.objects import DryRun
-from ganger.api.schemas import Configuration, route_responses, schema_ref
+from ganger.api.schemas import Configuration, openapi_responses, schema_ref
 from ganger.api.url_parameters import At, state_as_of
 from ganger.domain.admission.configuration.write import CONFIGURATION, dump_configuration
 
-router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=PastRoute)
+router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=PastStateRoute)
 
 _BODY = {media_type: {"schema": schema_ref(Configuration)} for media_type in MEDIA_TYPES}
 
@@ -21,7 +21,7 @@ _BODY = {media_type: {"schema": schema_ref(Configuration)} for media_type in MED
 @router.get(
     "/config",
     summary="The configuration in force",
-    responses=route_responses(Configuration, 400, 404, 410, 429),
+    responses=openapi_responses(Configuration, 400, 404, 410, 429),
 )
 def config(served: ExistingCluster, at: At = None) -> Response:
     """A KubeSchedulerConfiguration, which PUT accepts."""
@@ -33,7 +33,7 @@ def config(served: ExistingCluster, at: At = None) -> Response:
 @router.put(
     "/config",
     summary="Configure the scheduler",
-    responses=route_responses(Configuration, 400, 413, 415, 422),
+    responses=openapi_responses(Configuration, 400, 413, 415, 422),
     openapi_extra={"requestBody": {"required": True, "content": _BODY}},
 )
 async def configure(request: Request, served: AnyCluster, dry_run: DryRun = None) -> Response:

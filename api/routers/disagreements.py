@@ -6,14 +6,14 @@ from fastapi import APIRouter, Query
 from fastapi.responses import Response
 
 from ganger.api.clusters import ExistingCluster
-from ganger.api.concurrency_limits import ScanRoute
+from ganger.api.concurrency_limits import LogScanRoute
 from ganger.api.replies import json_reply
-from ganger.api.schemas import route_responses
-from ganger.api.url_parameters import parse_bound
+from ganger.api.schemas import openapi_responses
+from ganger.api.url_parameters import parse_optional_moment
 from ganger.history.times.moments import MOMENT_FORMS
 from ganger.why.disagreements.listing import DisagreementList, find_disagreements
 
-router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=ScanRoute)
+router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LogScanRoute)
 
 Bound = Annotated[str | None, Query(description=MOMENT_FORMS)]
 
@@ -21,7 +21,7 @@ Bound = Annotated[str | None, Query(description=MOMENT_FORMS)]
 @router.get(
     "/disagreements",
     summary="Disagreements with the cluster's scheduler, newest first",
-    responses=route_responses(DisagreementList, 400, 404, 410, 429),
+    responses=openapi_responses(DisagreementList, 400, 404, 410, 429),
 )
 def list_disagreements(
     served: ExistingCluster,
@@ -31,5 +31,8 @@ def list_disagreements(
 ) -> Response:
     """Each with the smallest manifests that show it. For clusters that another scheduler runs."""
     cluster = served.cluster
-    first, last = parse_bound(cluster, "since", since, may_precede=True), parse_bound(cluster, "until", until)
+    first, last = (
+        parse_optional_moment(cluster, "since", since, may_precede=True),
+        parse_optional_moment(cluster, "until", until),
+    )
     return json_reply(find_disagreements(cluster, since=first, until=last, limit=limit))

@@ -8,7 +8,7 @@ from fastapi.responses import Response
 
 from ganger.api.errors import NotAcceptable, unknown_route_error
 from ganger.api.kubernetes import openapi
-from ganger.api.kubernetes.resource import Resource, all_resources
+from ganger.api.kubernetes.resource import Resource, stored_and_event_resources
 from ganger.api.replies import JSON, json_reply
 from ganger.domain.log.scheduler_version import VERSION
 
@@ -102,14 +102,13 @@ def _openapi_response(path: str) -> Response:
 
 def _api_groups() -> list[dict[str, Any]]:
     versions: dict[str, list[str]] = {}
-    for resource in all_resources():
+    for resource in stored_and_event_resources():
         if resource.kind.group and resource.version not in versions.setdefault(resource.kind.group, []):
             versions[resource.kind.group].append(resource.version)
-    return [_api_group(name, _most_stable_first(found)) for name, found in versions.items()]
+    return [_api_group(name, _sort_versions_by_stability(found)) for name, found in versions.items()]
 
 
-def _most_stable_first(versions: Iterable[str]) -> list[str]:
-    """Sort as Kubernetes does: stable, beta, alpha."""
+def _sort_versions_by_stability(versions: Iterable[str]) -> list[str]:
     stability = ("v1", "v1beta1", "v1alpha3")
     return sorted(versions, key=stability.index)
 
@@ -120,9 +119,9 @@ def _api_group(name: str, versions: list[str]) -> dict[str, Any]:
 
 
 def _api_resource_list(api_version: str) -> dict[str, Any]:
-    found = [
+    resources = [
         shown
-        for resource in all_resources()
+        for resource in stored_and_event_resources()
         if resource.api_version == api_version
         for shown in _api_resource_entries(resource)
     ]
@@ -130,7 +129,7 @@ def _api_resource_list(api_version: str) -> dict[str, Any]:
         "kind": "APIResourceList",
         "apiVersion": "v1",
         "groupVersion": api_version,
-        "resources": found,
+        "resources": resources,
     }
 
 

@@ -10,16 +10,16 @@ from fastapi.responses import Response, StreamingResponse
 from starlette.types import Message, Send
 
 from ganger.api.clusters import ExistingCluster
-from ganger.api.concurrency_limits import SlotRoute, slots_of
+from ganger.api.concurrency_limits import LimitedRoute, concurrency_limits_of
 from ganger.api.errors import bad_value_error
 from ganger.api.routers.log import NDJSON
-from ganger.api.schemas import Head, route_responses
-from ganger.api.url_parameters import parse_bound
+from ganger.api.schemas import Head, openapi_responses
+from ganger.api.url_parameters import parse_optional_moment
 from ganger.domain.errors import NotFound
 from ganger.history.times.moments import MOMENT_FORMS
 from ganger.replay.exporting.log_window import align_to_batches, window_beginning_at
-from ganger.store.files.archive import exported_lines
-from ganger.store.verify import check_beginning
+from ganger.store.files.archive import head_and_export_lines
+from ganger.store.verify import verify_log_start
 
 CHUNK_BYTES: Final = 256 << 10
 """About so much of the file is read and sent at a time."""
@@ -30,7 +30,7 @@ Since = Annotated[str | None, Query(description=f"begin with the state at {MOMEN
 Until = Annotated[str | None, Query(description=f"only events up to {MOMENT_FORMS}")]
 
 log = logging.getLogger("ganger.api")
-router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
+router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LimitedRoute)
 
 
 async def _acquire_export_slot(request: Request) -> AsyncIterator[None]:
@@ -38,7 +38,7 @@ async def _acquire_export_slot(request: Request) -> AsyncIterator[None]:
 
     The slot of a question covers only the first state of a window, so that slow clients delay no `why`.
     """
-    async with slots_of(request).exports.acquire(request):
+    async with concurrency_limits_of(request).exports.acquire(request):
         yield
 
 
@@ -46,7 +46,7 @@ async def _acquire_export_slot(request: Request) -> AsyncIterator[None]:
     "/export",
     summary="The event log as a file",
     response_class=StreamingResponse,
-    responses=route_responses(Head, 400, 404, 410, 429)
+    responses=openapi_responses(Head, 400, 404, 410, 429)
     | {200: {"content": {NDJSON: {"schema": {"type": "string"}}}}},
     dependencies=[Depends(_acquire_export_slot)],
 )
@@ -55,15 +55,20 @@ def export(served: ExistingCluster, since: Since = None, until: Until = None) ->
     cluster = served.cluster
     if cluster.log.head().position == 0:
         raise NotFound(f'cluster "{cluster.log.stream}" has no events')
-    first, last = parse_bound(cluster, "since", since, may_precede=True), parse_bound(cluster, "until", until)
+    first, last = (
+        parse_optional_moment(cluster, "since", since, may_precede=True),
+        parse_optional_moment(cluster, "until", until),
+    )
     begin, end = align_to_batches(cluster.log, first and first.position, last and last.position)
     if end is not None and end < begin:
         raise bad_value_error("until", until, f"must not be before since, {since}")
-    with cluster.log.frozen_view() as frozen:
-        check_beginning(frozen)
+    with cluster.log.consistent_view() as frozen:
+        verify_log_start(frozen)
     # The events are read in short transactions, so a slow client does not block the database.
-    _, lines = exported_lines(cluster.log, beginning=window_beginning_at(cluster, begin), until=end)
-    return _Download(_join_into_chunks(lines), media_type=NDJSON, headers={"X-Accel-Buffering": "no"})
+    _, lines = head_and_export_lines(cluster.log, beginning=window_beginning_at(cluster, begin), until=end)
+    return _StreamWithSendTimeout(
+        _join_into_chunks(lines), media_type=NDJSON, headers={"X-Accel-Buffering": "no"}
+    )
 
 
 def _join_into_chunks(lines: Iterable[bytes]) -> Iterator[bytes]:
@@ -76,9 +81,7 @@ def _join_into_chunks(lines: Iterable[bytes]) -> Iterator[bytes]:
     yield bytes(piece)
 
 
-class _Download(StreamingResponse):
-    """A stream that is cut off if its client stops reading."""
-
+class _StreamWithSendTimeout(StreamingResponse):
     async def stream_response(self, send: Send) -> None:
         async def send_with_timeout(message: Message) -> None:
             async with asyncio.timeout(STALLED_S):

@@ -31,8 +31,8 @@ async def readyz(request: Request, clusters: AllClusters) -> Response:
     if clusters.workers is not None:
         paused = clusters.workers.paused.copy()
         failed += [f"[-]{describe_worker(name)} pauses: {error}" for name, error in paused.items()]
-    if clusters.health.failure is not None:
-        failed.append(f"[-]the store cannot be used: {clusters.health.failure}")
+    if clusters.health.current_error is not None:
+        failed.append(f"[-]the store cannot be used: {clusters.health.current_error}")
     if clusters.store.change_feed.failure is not None:
         failed.append(f"[-]what other processes append is not noticed: {clusters.store.change_feed.failure}")
     return _probe_response(request, failed, 503)
@@ -42,8 +42,8 @@ async def readyz(request: Request, clusters: AllClusters) -> Response:
 async def metrics(request: Request, clusters: AllClusters) -> Response:
     """Attempts, pending Pods, GPUs and waits. For real clusters also the jobs that have not started."""
     access = user_access_of(request)
-    text = await clusters.metrics.text()
-    text += await clusters.metrics.jobs.text(
+    text = await clusters.metrics.prometheus_text()
+    text += await clusters.metrics.jobs.prometheus_text(
         lambda name, place: access.can_access_cluster(name) and access.can_see_namespace(place)
     )
     return Response(text, headers={"Content-Type": CONTENT_TYPE_LATEST})

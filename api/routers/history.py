@@ -10,17 +10,17 @@ from fastapi.responses import Response
 from pydantic import BaseModel, Field
 
 from ganger.api.clusters import ExistingCluster
-from ganger.api.concurrency_limits import SlotRoute, Slots, slots_of
-from ganger.api.replies import bytes_reply, encode_log_page, json_reply
-from ganger.api.schemas import route_responses
+from ganger.api.concurrency_limits import ConcurrencyLimit, LimitedRoute, concurrency_limits_of
+from ganger.api.replies import encode_log_page, json_reply, raw_json_reply
+from ganger.api.schemas import openapi_responses
 from ganger.api.subjects import parse_path_kind
-from ganger.api.tenants.answers import visibility_check
+from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import (
     TYPES_HELP,
     check_event_types,
     check_not_future,
     parse_time,
-    resolve_alias,
+    pick_aliased_parameter,
     state_as_of,
 )
 from ganger.domain.findings.phrase import Ref
@@ -35,11 +35,11 @@ from ganger.why.story.job_subjects import find_owning_job
 from ganger.worker.cluster import Cluster
 
 
-class StoryRoute(SlotRoute):
-    """A route that is slow only for a story, which needs past States."""
+class StoryRoute(LimitedRoute):
+    """A route with a concurrency limit only for `view=story`, which needs past States."""
 
-    def required_slots(self, request: Request) -> Slots | None:
-        return slots_of(request).questions if "view" in request.query_params else None
+    def concurrency_limit_for(self, request: Request) -> ConcurrencyLimit | None:
+        return concurrency_limits_of(request).questions if "view" in request.query_params else None
 
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=StoryRoute)
@@ -70,7 +70,7 @@ IfNoneMatch = Annotated[
 
 _HISTORY: dict[str, Any] = {
     "summary": "History of an object",
-    "responses": route_responses(LogPage | StoryPage, 400, 404, 410, 429)
+    "responses": openapi_responses(LogPage | StoryPage, 400, 404, 410, 429)
     | {304: {"description": "Not changed since the ETag of the client"}},
 }
 
@@ -116,7 +116,7 @@ def _find_job(cluster: Cluster, kind: str, namespace: str, name: str) -> Ref:
 def _history_response(
     request: Request, cluster: Cluster, ref: Ref, query: HistoryQuery, if_none_match: str | None
 ) -> Response:
-    excerpt = _select_excerpt(cluster, ref, query)
+    excerpt = _history_selection_from_query(cluster, ref, query)
     if query.view == "story":
         from ganger.why.story.story import build_story_page  # it loads all that explains a refusal
 
@@ -127,31 +127,31 @@ def _history_response(
             limit=query.limit,
             types=query.type,
             newest_first=query.order == "newest",
-            sees=visibility_check(request.scope),
+            sees=make_visibility_predicate(request.scope),
         )
         return json_reply(story)
-    events = _page_events(excerpt, query)
+    events = _page_events_plus_one(excerpt, query)
     page, more = events[: query.limit], len(events) > query.limit
     tag = _page_etag(page, more=more)
     if _etag_matches(if_none_match, tag):
         return Response(status_code=304, headers={"ETag": tag})
-    reply = bytes_reply(encode_log_page(page, next=page[-1].position if more else None))
+    reply = raw_json_reply(encode_log_page(page, next=page[-1].position if more else None))
     reply.headers["ETag"] = tag
     return reply
 
 
-def _select_excerpt(cluster: Cluster, ref: Ref, query: HistoryQuery) -> Excerpt:
-    """Raises BadRequest, Expired for the future, and NotFound if the log never had the object."""
+def _history_selection_from_query(cluster: Cluster, ref: Ref, query: HistoryQuery) -> Excerpt:
+    """Select the object's events for the query's period. Raises BadRequest, Expired or NotFound."""
     check_not_future(cluster, query.after, "after")
     check_event_types(query.type)
-    field, end = resolve_alias("until", query.until, "at", query.at)
+    field, end = pick_aliased_parameter("until", query.until, "at", query.at)
     since = ExcerptBound.of(query.since, parse_time(cluster, "since", query.since))
     return Excerpt(
         cluster, ref, since, ExcerptBound.of(end, parse_time(cluster, field, end)), query.uid
     ).require_existing()
 
 
-def _page_events(excerpt: Excerpt, query: HistoryQuery) -> list[StoredEvent]:
+def _page_events_plus_one(excerpt: Excerpt, query: HistoryQuery) -> list[StoredEvent]:
     """The events of a page, and the first one of the next page."""
     count, is_newest = query.limit + 1, query.order == "newest"
     needed = None if is_newest or query.type else count

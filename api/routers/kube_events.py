@@ -8,7 +8,7 @@ from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 
 from ganger.api.clusters import ExistingCluster, ServedCluster
-from ganger.api.concurrency_limits import ScanRoute
+from ganger.api.concurrency_limits import LogScanRoute
 from ganger.api.errors import MethodNotAllowed
 from ganger.api.kubernetes.listing import (
     ContinueToken,
@@ -23,14 +23,14 @@ from ganger.api.kubernetes.listing import (
 from ganger.api.kubernetes.reading import (
     GetQuery,
     ListQuery,
-    View,
+    StateAndTime,
     page_to_list_body,
     requested_moment,
     validate_list_options,
 )
 from ganger.api.kubernetes.resource import CORE_EVENTS, GROUP_EVENTS, Resource
 from ganger.api.kubernetes.tables import TableFormat
-from ganger.api.schemas import Object, ObjectList, route_responses
+from ganger.api.schemas import Object, ObjectList, openapi_responses
 from ganger.api.url_parameters import check_not_future
 from ganger.domain.admission.label_selectors import matches_labels
 from ganger.domain.describing.kube_events import KubeEvent
@@ -47,23 +47,22 @@ List = Annotated[ListQuery, Query()]
 
 @cache
 def event_routers() -> list[APIRouter]:
-    """The routes of Events in each of their APIs."""
     return [_build_router(CORE_EVENTS), _build_router(GROUP_EVENTS)]
 
 
 def _build_router(resource: Resource) -> APIRouter:
-    router = APIRouter(tags=[resource.api_version], route_class=ScanRoute)
+    router = APIRouter(tags=[resource.api_version], route_class=LogScanRoute)
 
     def list_response(
         request: Request, served: ServedCluster, namespace: str | None, query: ListQuery
     ) -> Response:
         _validate_list_query(query)
-        then = query_moment(served.cluster, query)
+        then = moment_from_query(served.cluster, query)
         found = _list_events(served.cluster, resource, namespace, query, then)
-        return TableFormat(request).list_reply(served.cluster, resource, found, View(now=then.now))
+        return TableFormat(request).list_reply(served.cluster, resource, found, StateAndTime(now=then.now))
 
     @router.get(
-        resource.collection, summary="List events", responses=route_responses(ObjectList, *_ERROR_CODES)
+        resource.collection, summary="List events", responses=openapi_responses(ObjectList, *_ERROR_CODES)
     )
     def list_them(request: Request, served: ExistingCluster, namespace: str, query: List) -> Response:
         return list_response(request, served, namespace, query)
@@ -71,16 +70,16 @@ def _build_router(resource: Resource) -> APIRouter:
     @router.get(
         resource.everywhere,
         summary="List events of all namespaces",
-        responses=route_responses(ObjectList, *_ERROR_CODES),
+        responses=openapi_responses(ObjectList, *_ERROR_CODES),
     )
     def list_all(request: Request, served: ExistingCluster, query: List) -> Response:
         return list_response(request, served, None, query)
 
-    @router.get(resource.item, summary="Read an Event", responses=route_responses(Object, *_ERROR_CODES))
+    @router.get(resource.item, summary="Read an Event", responses=openapi_responses(Object, *_ERROR_CODES))
     def read(request: Request, served: ExistingCluster, namespace: str, name: str, query: Get) -> Response:
-        then = query_moment(served.cluster, query)
+        then = moment_from_query(served.cluster, query)
         found = _get_event(served.cluster, resource, namespace, name, then)
-        return TableFormat(request).object_reply(served.cluster, resource, found, View(now=then.now))
+        return TableFormat(request).object_reply(served.cluster, resource, found, StateAndTime(now=then.now))
 
     return router
 
@@ -94,7 +93,7 @@ def _validate_list_query(query: ListQuery) -> None:
     validate_list_options(query)
 
 
-def query_moment(cluster: Cluster, query: GetQuery) -> Moment:
+def moment_from_query(cluster: Cluster, query: GetQuery) -> Moment:
     """The moment up to which `query` selects Events. Raises Expired for the future, BadRequest."""
     if isinstance(query, ListQuery) and query.resume:
         resume = decode_continue_token(query.resume)
@@ -138,7 +137,7 @@ def _list_events(
 def _candidate_events(
     cluster: Cluster, resource: Resource, namespace: str | None, fields: FieldSelector, then: Moment
 ) -> list[KubeEvent]:
-    """The Events that the fields may select."""
+    """Return all Events of the Pod that the field selector names, else the recent ones."""
     about = "regarding" if resource is GROUP_EVENTS else "involvedObject"
     name = required_field_value(fields, f"{about}.name")
     place = namespace or required_field_value(fields, f"{about}.namespace")

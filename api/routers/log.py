@@ -8,7 +8,7 @@ from fastapi.responses import Response, StreamingResponse
 from starlette.concurrency import run_in_threadpool
 
 from ganger.api.clusters import ExistingCluster
-from ganger.api.kubernetes.reading import parse_position
+from ganger.api.kubernetes.reading import parse_resource_version
 from ganger.api.log_stream import (
     MEDIA_TYPE,
     read_filtered_events,
@@ -16,8 +16,8 @@ from ganger.api.log_stream import (
     stream_sse_events,
     with_opening_comment,
 )
-from ganger.api.replies import JSON, bytes_reply, encode_log_item, encode_log_page, json_reply
-from ganger.api.schemas import Entry, Head, route_responses
+from ganger.api.replies import JSON, encode_log_item, encode_log_page, json_reply, raw_json_reply
+from ganger.api.schemas import Entry, Head, openapi_responses
 from ganger.api.subjects import parse_subject
 from ganger.api.url_parameters import TYPES_HELP, After, Limit, Position, check_event_types, check_not_future
 from ganger.domain.errors import Expired
@@ -47,7 +47,7 @@ LastEventId = Annotated[
 @router.get(
     "/log",
     summary="Events as stored",
-    responses=route_responses(LogPage, 400, 404, 410, texts=(NDJSON, MEDIA_TYPE)),
+    responses=openapi_responses(LogPage, 400, 404, 410, texts=(NDJSON, MEDIA_TYPE)),
 )
 async def log(
     request: Request,
@@ -69,7 +69,7 @@ async def log(
     subjects = [await run_in_threadpool(parse_subject, request, each, "subject") for each in subject]
     if MEDIA_TYPE in accept:
         field = "Last-Event-ID" if last_event_id else "after"
-        start = parse_position(last_event_id, field) if last_event_id else after
+        start = parse_resource_version(last_event_id, field) if last_event_id else after
         await run_in_threadpool(check_not_future, served.cluster, start, field)
         await run_in_threadpool(resolve_start_position, events, start)
         headers = {"Cache-Control": "no-store", "X-Accel-Buffering": "no"}
@@ -80,27 +80,27 @@ async def log(
     page = found[:limit]
     if NDJSON in accept:
         return Response(b"".join(encode_log_item(event) + b"\n" for event in page), media_type=NDJSON)
-    return bytes_reply(encode_log_page(page, next=page[-1].position if len(found) > limit else None))
+    return raw_json_reply(encode_log_page(page, next=page[-1].position if len(found) > limit else None))
 
 
-@router.get("/log/head", summary="The newest event", responses=route_responses(Head, 404))
+@router.get("/log/head", summary="The newest event", responses=openapi_responses(Head, 404))
 def head(served: ExistingCluster) -> Response:
     """Position, hash and time. If you note the hash, you can find any later change of older events."""
     newest = served.cluster.log.head()
-    return json_reply(_position_fields(newest.position, newest.hash, newest.at))
+    return json_reply(_position_hash_and_time(newest.position, newest.hash, newest.at))
 
 
-@router.get("/log/{position}", summary="One event", responses=route_responses(Entry, 400, 404, 410))
+@router.get("/log/{position}", summary="One event", responses=openapi_responses(Entry, 400, 404, 410))
 def entry(served: ExistingCluster, position: Position) -> Response:
     """The event at a position."""
     event = served.cluster.log.get(position)
     if event is None:
         raise Expired(f"there is no event at position {position}")
     return json_reply(
-        _position_fields(event.position, event.hash, event.at) | {"event": msgspec.Raw(event.line)}
+        _position_hash_and_time(event.position, event.hash, event.at) | {"event": msgspec.Raw(event.line)}
     )
 
 
-def _position_fields(position: int, digest: bytes, at: int) -> dict[str, Any]:
+def _position_hash_and_time(position: int, digest: bytes, at: int) -> dict[str, Any]:
     time = rfc3339_micro(at) if position else None
     return {"position": position, "hash": digest.hex(), "time": time}

@@ -4,22 +4,22 @@ from fastapi import APIRouter
 from fastapi.responses import Response
 
 from ganger.api.clusters import ExistingCluster
-from ganger.api.concurrency_limits import SlotRoute
+from ganger.api.concurrency_limits import LimitedRoute
 from ganger.api.replies import json_reply
-from ganger.api.schemas import route_responses
+from ganger.api.schemas import openapi_responses
 from ganger.api.subjects import parse_path_kind
 from ganger.api.url_parameters import At, state_as_of
 from ganger.why.explaining.map_of_nodes import build_node_map
 from ganger.why.explaining.map_parts import NodeMap
 from ganger.why.question import why
 
-router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
+router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LimitedRoute)
 
 
 @router.get(
     "/namespaces/{namespace}/{kind}/{name}/map",
     summary="What a gang finds on each node",
-    responses=route_responses(NodeMap, 400, 404, 410, 429),
+    responses=openapi_responses(NodeMap, 400, 404, 410, 429),
 )
 def map_of_nodes(served: ExistingCluster, namespace: str, kind: str, name: str, at: At = None) -> Response:
     """Every node by rack: how many Pods of a group it takes, or why it takes none."""

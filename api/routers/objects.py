@@ -11,7 +11,12 @@ from starlette.concurrency import run_in_threadpool
 
 from ganger.api.bodies import MEDIA_TYPES, parse_body_object, read_manifest
 from ganger.api.clusters import AnyCluster, ExistingCluster, ServedCluster
-from ganger.api.concurrency_limits import LARGE_LIST_SIZE, PastRoute, needs_past_state, slots_of
+from ganger.api.concurrency_limits import (
+    LARGE_LIST_SIZE,
+    PastStateRoute,
+    concurrency_limits_of,
+    needs_past_state,
+)
 from ganger.api.kubernetes import writing
 from ganger.api.kubernetes.listing import list_objects
 from ganger.api.kubernetes.patches import JSON_PATCH, PATCH_TYPES, Change, read_patch
@@ -22,15 +27,15 @@ from ganger.api.kubernetes.reading import (
     get_object,
     list_response_body,
     parse_selection,
-    resolve_view,
+    resolve_state_and_time,
     validate_list_options,
 )
 from ganger.api.kubernetes.resource import Resource, stored_resources
 from ganger.api.kubernetes.tables import TableFormat
 from ganger.api.kubernetes.unknown_fields import MODES, FieldValidation, parse_field_validation
 from ganger.api.kubernetes.watch_start import watch_reply
-from ganger.api.kubernetes.writing import parse_delete_options, replacement_change
-from ganger.api.schemas import Object, ObjectList, route_responses
+from ganger.api.kubernetes.writing import make_put_transform, parse_delete_options
+from ganger.api.schemas import Object, ObjectList, openapi_responses
 from ganger.domain.kube.kinds import NODE, POD, POD_GROUP, Kind
 
 _SCHEMAS = {JSON_PATCH: {"type": "array", "items": {"type": "object"}}}
@@ -91,12 +96,11 @@ Options = Annotated[WriteQuery, Query()]
 
 @cache
 def object_routers() -> list[APIRouter]:
-    """The routes of all kinds, in all their versions."""
     return [_build_router(resource) for resource in stored_resources()]
 
 
 def _build_router(resource: Resource) -> APIRouter:
-    router = APIRouter(tags=[resource.api_version], route_class=PastRoute)
+    router = APIRouter(tags=[resource.api_version], route_class=PastStateRoute)
     _add_list_routes(router, resource)
     _add_get_route(router, resource, resource.item, f"a {resource.kind.name}")
     _add_write_routes(router, resource)
@@ -108,29 +112,29 @@ def _build_router(resource: Resource) -> APIRouter:
 
 
 def _add_list_routes(router: APIRouter, resource: Resource) -> None:
-    documented: dict[str, Any] = {"responses": route_responses(ObjectList, *_READ_ERRORS)}
+    documented: dict[str, Any] = {"responses": openapi_responses(ObjectList, *_READ_ERRORS)}
     plural = resource.kind.plural
 
     @router.get(
         resource.collection, summary=f"List {plural}", openapi_extra=_openapi_extra(resource), **documented
     )
     async def list_them(request: Request, served: ExistingCluster, query: List) -> Response:
-        return await _list_in_slot_if_long(request, served, resource, _path_namespace(request), query)
+        return await _list_with_concurrency_limit(request, served, resource, _path_namespace(request), query)
 
     if resource.kind.namespaced:
 
         @router.get(resource.everywhere, summary=f"List {plural} of all namespaces", **documented)
         async def list_all(request: Request, served: ExistingCluster, query: List) -> Response:
-            return await _list_in_slot_if_long(request, served, resource, None, query)
+            return await _list_with_concurrency_limit(request, served, resource, None, query)
 
 
-async def _list_in_slot_if_long(
+async def _list_with_concurrency_limit(
     request: Request, served: ServedCluster, resource: Resource, namespace: str | None, query: ListQuery
 ) -> Response:
     listed = partial(_list_or_watch, request, served, resource, namespace, query)
     if needs_past_state(request) or not _is_long_list(served.cluster.count(resource.kind), query):
         return await run_in_threadpool(listed)
-    async with slots_of(request).lists.acquire(request):
+    async with concurrency_limits_of(request).lists.acquire(request):
         return await run_in_threadpool(listed)
 
 
@@ -147,7 +151,7 @@ def _list_or_watch(
     if query.watch:
         return watch_reply(served, resource, namespace, query, tables)
     validate_list_options(query)
-    view = resolve_view(served.cluster, query)
+    view = resolve_state_and_time(served.cluster, query)
     listed = list_response_body(served.cluster, resource, namespace, query, view)
     return tables.list_reply(served.cluster, resource, listed, view)
 
@@ -158,11 +162,11 @@ def _add_get_route(router: APIRouter, resource: Resource, path: str, called: str
     @router.get(
         path,
         summary=f"Read {called}",
-        responses=route_responses(Object, *_READ_ERRORS),
+        responses=openapi_responses(Object, *_READ_ERRORS),
         openapi_extra=_openapi_extra(resource),
     )
     def read(request: Request, served: ExistingCluster, name: str, query: Get) -> Response:
-        view = resolve_view(served.cluster, query)
+        view = resolve_state_and_time(served.cluster, query)
         shown = get_object(served.cluster, resource, _path_namespace(request), name, view)
         return TableFormat(request).object_reply(served.cluster, resource, shown, view)
 
@@ -174,7 +178,7 @@ def _add_write_routes(router: APIRouter, resource: Resource) -> None:
         resource.collection,
         status_code=201,
         summary=f"Create a {kind.name}",
-        responses=route_responses(Object, *_WRITE_ERRORS, code=201),
+        responses=openapi_responses(Object, *_WRITE_ERRORS, code=201),
         openapi_extra=_openapi_extra(resource, body=MEDIA_TYPES, example=EXAMPLES.get(kind)),
     )
     async def create(request: Request, served: AnyCluster, options: Options) -> Response:
@@ -190,7 +194,7 @@ def _add_write_routes(router: APIRouter, resource: Resource) -> None:
     @router.delete(
         resource.item,
         summary=f"Delete a {kind.name}",
-        responses=route_responses(Object, *_WRITE_ERRORS),
+        responses=openapi_responses(Object, *_WRITE_ERRORS),
         openapi_extra=_openapi_extra(resource, body=MEDIA_TYPES),
     )
     async def delete(
@@ -205,7 +209,7 @@ def _add_delete_collection_route(router: APIRouter, resource: Resource) -> None:
     @router.delete(
         resource.collection,
         summary=f"Delete {resource.kind.plural}",
-        responses=route_responses(ObjectList, *_WRITE_ERRORS),
+        responses=openapi_responses(ObjectList, *_WRITE_ERRORS),
         openapi_extra=_openapi_extra(resource, body=MEDIA_TYPES),
     )
     async def clear(request: Request, served: ExistingCluster, query: Clearing) -> Response:
@@ -219,7 +223,7 @@ def _add_delete_collection_route(router: APIRouter, resource: Resource) -> None:
 def _add_put_and_patch_routes(
     router: APIRouter, resource: Resource, path: str, called: str, *, status: bool
 ) -> None:
-    """With `status`, the routes change only the status."""
+    """Add PUT and PATCH at `path`. With `status`, they change only the status."""
     kind = resource.kind
 
     async def apply_change(
@@ -238,17 +242,17 @@ def _add_put_and_patch_routes(
     @router.put(
         path,
         summary=f"Replace {called}",
-        responses=route_responses(Object, *_WRITE_ERRORS),
+        responses=openapi_responses(Object, *_WRITE_ERRORS),
         openapi_extra=_openapi_extra(resource, body=MEDIA_TYPES),
     )
     async def replace(request: Request, served: ExistingCluster, name: str, options: Options) -> Response:
         manifest = await read_manifest(request, kind, resource.api_version)
-        return await apply_change(request, served, name, options, replacement_change(manifest, name), None)
+        return await apply_change(request, served, name, options, make_put_transform(manifest, name), None)
 
     @router.patch(
         path,
         summary=f"Patch {called}",
-        responses=route_responses(Object, *_WRITE_ERRORS),
+        responses=openapi_responses(Object, *_WRITE_ERRORS),
         openapi_extra=_openapi_extra(resource, body=PATCH_TYPES),
     )
     async def patch(request: Request, served: ExistingCluster, name: str, options: Options) -> Response:

@@ -7,24 +7,24 @@ from fastapi.responses import Response
 
 from ganger.api.access import user_access_of
 from ganger.api.clusters import ExistingCluster
-from ganger.api.concurrency_limits import PastRoute
+from ganger.api.concurrency_limits import PastStateRoute
 from ganger.api.replies import json_reply
-from ganger.api.schemas import route_responses
-from ganger.api.tenants.answers import visibility_check
-from ganger.api.url_parameters import At, detached_state
+from ganger.api.schemas import openapi_responses
+from ganger.api.tenants.answers import make_visibility_predicate
+from ganger.api.url_parameters import At, copy_of_state_as_of
 from ganger.why.quota.listing import QuotaListing
 from ganger.why.quota.tree import build_quota_listing, filter_listing
 
 OneQueue = Annotated[str | None, Query(description="only this queue or cohort, and those above and below it")]
 
-router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=PastRoute)
+router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=PastStateRoute)
 
 
 @router.get(
-    "/quota", summary="Queues and their quota", responses=route_responses(QuotaListing, 400, 404, 410, 429)
+    "/quota", summary="Queues and their quota", responses=openapi_responses(QuotaListing, 400, 404, 410, 429)
 )
 def quota(request: Request, served: ExistingCluster, at: At = None, queue: OneQueue = None) -> Response:
     """The tree of cohorts and queues: quota, use, what is borrowed and lent, and which jobs run or wait."""
-    found = build_quota_listing(served.cluster, *detached_state(served.cluster, at))
-    sees = None if user_access_of(request).sees_all else visibility_check(request)
+    found = build_quota_listing(served.cluster, *copy_of_state_as_of(served.cluster, at))
+    sees = None if user_access_of(request).sees_all else make_visibility_predicate(request)
     return json_reply(filter_listing(found, sees=sees, queue=queue))

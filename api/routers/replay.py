@@ -7,15 +7,15 @@ from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 
 from ganger.api.clusters import ExistingCluster
-from ganger.api.concurrency_limits import SlotRoute, has_disconnected
+from ganger.api.concurrency_limits import LimitedRoute, has_disconnected
 from ganger.api.replies import json_reply
-from ganger.api.schemas import route_responses
+from ganger.api.schemas import openapi_responses
 from ganger.domain.errors import BadRequest
 from ganger.replay.replay import ReplayResult, StoredLog, replay, snapshots_of
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
 
-router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
+router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LimitedRoute)
 
 AgainstCurrent = Annotated[
     bool,
@@ -23,7 +23,9 @@ AgainstCurrent = Annotated[
 ]
 
 
-@router.post("/replay", summary="Check the event log", responses=route_responses(ReplayResult, 400, 404, 429))
+@router.post(
+    "/replay", summary="Check the event log", responses=openapi_responses(ReplayResult, 400, 404, 429)
+)
 def check(request: Request, served: ExistingCluster, against_current: AgainstCurrent = False) -> Response:
     """Repeats all decisions up to the newest event. The answer comes at the end."""
     log = served.cluster.log

@@ -8,10 +8,10 @@ from msgspec.structs import replace
 
 from ganger.api.access import user_access_of
 from ganger.api.clusters import ExistingCluster
-from ganger.api.concurrency_limits import SlotRoute
+from ganger.api.concurrency_limits import LimitedRoute
 from ganger.api.replies import json_reply
 from ganger.api.routers.why import NamespaceFilter
-from ganger.api.schemas import route_responses
+from ganger.api.schemas import openapi_responses
 from ganger.api.url_parameters import parse_time
 from ganger.history.times.moments import MOMENT_FORMS
 from ganger.report.projection import build_projection
@@ -22,10 +22,10 @@ PARTIAL_REPORT_NOTE: Final = "The report has only the namespaces in which you ma
 
 Edge = Annotated[str | None, Query(description=f"{MOMENT_FORMS}; as far as the log goes if left out")]
 
-router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
+router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LimitedRoute)
 
 
-@router.get("/report", summary="GPU-hours and waits", responses=route_responses(Report, 400, 404, 410, 429))
+@router.get("/report", summary="GPU-hours and waits", responses=openapi_responses(Report, 400, 404, 410, 429))
 def report(
     request: Request,
     served: ExistingCluster,

@@ -4,10 +4,10 @@ from fastapi import APIRouter
 from fastapi.responses import Response
 
 from ganger.api.clusters import ExistingCluster
-from ganger.api.concurrency_limits import SlotRoute
+from ganger.api.concurrency_limits import LimitedRoute
 from ganger.api.kubernetes.listing import Selection, list_objects
 from ganger.api.replies import json_reply
-from ganger.api.schemas import State, route_responses
+from ganger.api.schemas import State, openapi_responses
 from ganger.api.url_parameters import At, parse_moment
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.kube.times import rfc3339_micro
@@ -15,10 +15,10 @@ from ganger.domain.log.hash_chain import GENESIS
 from ganger.history.times.moments import Moment
 from ganger.why.waiting.queue import queue_listing_of
 
-router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
+router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LimitedRoute)
 
 
-@router.get("/state", summary="The whole state", responses=route_responses(State, 400, 404, 410, 429))
+@router.get("/state", summary="The whole state", responses=openapi_responses(State, 400, 404, 410, 429))
 def state(served: ExistingCluster, at: At = None) -> Response:
     """All objects as Kubernetes shows them, by resource, and the queue."""
     cluster = served.cluster

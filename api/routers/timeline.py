@@ -7,17 +7,17 @@ from fastapi.responses import Response
 
 from ganger.api.access import user_access_of
 from ganger.api.clusters import ExistingCluster
-from ganger.api.concurrency_limits import SlotRoute
+from ganger.api.concurrency_limits import LimitedRoute
 from ganger.api.replies import json_reply
-from ganger.api.schemas import route_responses
+from ganger.api.schemas import openapi_responses
 from ganger.api.subjects import parse_subject
-from ganger.api.url_parameters import From, To, parse_bound, resolve_alias
+from ganger.api.url_parameters import From, To, parse_optional_moment, pick_aliased_parameter
 from ganger.domain.kube.kinds import kind_named
 from ganger.history.timeline import DEFAULT_POINTS, MAX_POINTS, MIN_POINTS, Timeline, build_timeline
 from ganger.history.times.moments import MOMENT_FORMS
 from ganger.report.gpu_time_series import timeline_with_gpus
 
-router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
+router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LimitedRoute)
 
 Since = Annotated[str | None, Query(description=f"{MOMENT_FORMS}; a day before the end if left out")]
 Until = Annotated[str | None, Query(description=f"{MOMENT_FORMS}; now if left out")]
@@ -29,7 +29,7 @@ About = Annotated[
 
 
 @router.get(
-    "/timeline", summary="The cluster over time", responses=route_responses(Timeline, 400, 404, 410, 429)
+    "/timeline", summary="The cluster over time", responses=openapi_responses(Timeline, 400, 404, 410, 429)
 )
 def cluster_over_time(
     request: Request,
@@ -45,8 +45,10 @@ def cluster_over_time(
 ) -> Response:
     """What nodes have, what is in use and what waits, at round times; and what happened to an object."""
     cluster = served.cluster
-    first = parse_bound(cluster, *resolve_alias("since", since, "from", from_), may_precede=True)
-    last = parse_bound(cluster, *resolve_alias("until", until, "to", to))
+    first = parse_optional_moment(
+        cluster, *pick_aliased_parameter("since", since, "from", from_), may_precede=True
+    )
+    last = parse_optional_moment(cluster, *pick_aliased_parameter("until", until, "to", to))
     subject = None
     if about is not None:
         kind, _, key = parse_subject(request, about, "object").partition("/")

@@ -10,10 +10,10 @@ from starlette.concurrency import run_in_threadpool
 from ganger.api.access import PathRight, access_policy_of, user_access_of
 from ganger.api.bodies import MEDIA_TYPES, parse_body_object
 from ganger.api.clusters import ExistingCluster
-from ganger.api.concurrency_limits import has_disconnected, slots_of
-from ganger.api.errors import bad_value_error, field_error
+from ganger.api.concurrency_limits import concurrency_limits_of, has_disconnected
+from ganger.api.errors import bad_value_error, pydantic_error_to_bad_request
 from ganger.api.replies import json_reply
-from ganger.api.schemas import RequestBody, request_body_schema, route_responses
+from ganger.api.schemas import RequestBody, openapi_responses, request_body_schema
 from ganger.api.url_parameters import AT_HELP, parse_moment
 from ganger.history.times.moments import parse_span_us
 from ganger.whatif.apply_manifests import apply_to_fork
@@ -68,27 +68,27 @@ _BODY = {media_type: {"schema": request_body_schema(WhatIfRequest)} for media_ty
 @router.post(
     "/whatif",
     summary="Effects of a change",
-    responses=route_responses(WhatIf, 400, 404, 409, 410, 413, 415, 422, 429),
+    responses=openapi_responses(WhatIf, 400, 404, 409, 410, 413, 415, 422, 429),
     openapi_extra={"requestBody": {"required": True, "content": _BODY}},
 )
 async def what_if(request: Request, served: ExistingCluster) -> Response:
     """The groups and single Pods that the change affects. It is tried on a copy; the cluster stays as it
     is."""
     question = _parse_request(await parse_body_object(request) or {})
-    async with slots_of(request).questions.acquire(request):
+    async with concurrency_limits_of(request).questions.acquire(request):
         return json_reply(await run_in_threadpool(_run_whatif, served.cluster, question, request))
 
 
-def _check_may_save(request: Request, name: str) -> None:
+def _require_right_to_save_fork(request: Request, name: str) -> None:
     """Raise Forbidden unless the user may create the cluster `name`."""
     access_policy_of(request).check_writable()
-    user_access_of(request).require_cluster(name)
-    user_access_of(request).require(PathRight("post", f"/clusters/{name}"))
+    user_access_of(request).require_cluster_access(name)
+    user_access_of(request).require_rights(PathRight("post", f"/clusters/{name}"))
 
 
 def _run_whatif(cluster: Cluster, question: WhatIfRequest, request: Request) -> Any:
     if question.save is not None:
-        _check_may_save(request, question.save)
+        _require_right_to_save_fork(request, question.save)
 
     def apply_changes(fork: Cluster) -> list[RequestOutcome]:
         outcomes: list[RequestOutcome] = []
@@ -104,7 +104,7 @@ def _run_whatif(cluster: Cluster, question: WhatIfRequest, request: Request) -> 
         cluster,
         apply_changes,
         at=None if question.at is None else parse_moment(cluster, question.at),
-        span_us=_parse_span(question.span),
+        span_us=_parse_simulated_duration_us(question.span),
         deadline_s=question.deadline_seconds,
         save=question.save,
         unwanted=lambda: question.save is None and has_disconnected(request),
@@ -123,10 +123,10 @@ def _parse_request(document: dict[str, Any]) -> WhatIfRequest:
         return WhatIfRequest.model_validate(document)
     except ValidationError as error:
         first = error.errors()[0]
-        raise field_error(".".join(map(str, first["loc"])), first) from error
+        raise pydantic_error_to_bad_request(".".join(map(str, first["loc"])), first) from error
 
 
-def _parse_span(text: str | None) -> int | None:
+def _parse_simulated_duration_us(text: str | None) -> int | None:
     if text is None:
         return None
     try:

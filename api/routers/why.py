@@ -10,12 +10,12 @@ from msgspec.structs import replace
 
 from ganger.api.access import user_access_of
 from ganger.api.clusters import ExistingCluster, ServedCluster
-from ganger.api.concurrency_limits import SlotRoute, has_disconnected
+from ganger.api.concurrency_limits import LimitedRoute, has_disconnected
 from ganger.api.errors import bad_value_error
 from ganger.api.replies import json_reply
-from ganger.api.schemas import route_responses
+from ganger.api.schemas import openapi_responses
 from ganger.api.subjects import parse_path_kind
-from ganger.api.tenants.answers import visibility_check
+from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import At, parse_moment
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import Kind, find_kind
@@ -30,7 +30,7 @@ from ganger.why.waiting.overview import overview_at
 from ganger.why.waiting.overview_items import UnstartedJobs
 from ganger.worker.cluster import Cluster
 
-router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
+router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LimitedRoute)
 
 Level = Annotated[
     int,
@@ -54,7 +54,7 @@ ChangeName = Annotated[
 
 _WHY: dict[str, Any] = {
     "summary": "Explanation of an object",
-    "responses": route_responses(Explanation | Brief, 400, 404, 410, 429),
+    "responses": openapi_responses(Explanation | Brief, 400, 404, 410, 429),
 }
 
 NamespaceFilter = Annotated[
@@ -76,10 +76,10 @@ def why_it_is(
     """Why a job has not started, or why an object is scheduled, waits or is deleted, now or in the past."""
     if find_kind(kind) is None:
         asked = None if at is None else parse_moment(served.cluster, at)
-        return _explain_job(request, served, Ref(kind, namespace, name), asked, level, deadline)
+        return _job_explanation_response(request, served, Ref(kind, namespace, name), asked, level, deadline)
     found = parse_path_kind(kind, namespaced=True)
-    question = _build_question(served, found, found.key_of(namespace, name), at)
-    return _explain_object(request, served, question, level, deadline)
+    question = _build_remedy_question(served, found, found.key_of(namespace, name), at)
+    return _object_explanation_response(request, served, question, level, deadline)
 
 
 @router.get("/{kind}/{name}/why", **_WHY)
@@ -93,14 +93,14 @@ def why_it_is_cluster_wide(
     deadline: Deadline = None,
 ) -> Response:
     """The same for nodes and other kinds that are in no namespace."""
-    question = _build_question(served, parse_path_kind(kind, namespaced=False), name, at)
-    return _explain_object(request, served, question, level, deadline)
+    question = _build_remedy_question(served, parse_path_kind(kind, namespaced=False), name, at)
+    return _object_explanation_response(request, served, question, level, deadline)
 
 
 @router.get(
     "/namespaces/{namespace}/{kind}/{name}/whatif",
     summary="Effects of a change that would help",
-    responses=route_responses(TriedHelp, 400, 404, 410, 429),
+    responses=openapi_responses(TriedHelp, 400, 404, 410, 429),
 )
 def what_if_helped(
     request: Request,
@@ -113,15 +113,15 @@ def what_if_helped(
 ) -> Response:
     """When the object starts without and with a change from `wouldHelp`, and which jobs gain and lose."""
     found = parse_path_kind(kind, namespaced=True)
-    question = _build_question(served, found, found.key_of(namespace, name), at)
+    question = _build_remedy_question(served, found, found.key_of(namespace, name), at)
     return json_reply(
         served.trials.simulate_remedy(
-            question, change, partial(has_disconnected, request), visibility_check(request)
+            question, change, partial(has_disconnected, request), make_visibility_predicate(request)
         )
     )
 
 
-def _build_question(served: ServedCluster, kind: Kind, key: str, at: str | None) -> HelpQuestion:
+def _build_remedy_question(served: ServedCluster, kind: Kind, key: str, at: str | None) -> HelpQuestion:
     return HelpQuestion(kind, key, None if at is None else parse_moment(served.cluster, at))
 
 
@@ -130,28 +130,34 @@ def _validate_level(level: int) -> None:
         raise bad_value_error("level", level, f"must be one of {', '.join(map(str, LEVELS))}")
 
 
-def _explain_job(
+def _job_explanation_response(
     request: Request, served: ServedCluster, named: Ref, at: Moment | None, level: int, deadline: float | None
 ) -> Response:
-    """`named` has the kind as the path spells it. A job that left only its Pods is answered by one."""
+    """Explain a job; if only its Pods are left, one of them. `named` has the URL's kind."""
     _validate_level(level)
     cluster, (position, now) = served.cluster, at or (None, None)
     state = cluster.state if position is None else cluster.state_at(position)
     job = JobFinder(cluster, state, named.namespace, only=True).find_in_namespace(named.kind, named.name)
     if not isinstance(job, Ref):
-        return _explain_object(request, served, HelpQuestion(job[0].kind, job[0].key, at), level, deadline)
+        return _object_explanation_response(
+            request, served, HelpQuestion(job[0].kind, job[0].key, at), level, deadline
+        )
     unwanted = partial(has_disconnected, request)
     budget = server_search_budget(deadline, unwanted)
-    sees = visibility_check(request.scope)
+    sees = make_visibility_predicate(request.scope)
     told = why_job(cluster, job, position=position, now=now, level=level, budget=budget, sees=sees)
     return json_reply(explanation_at_level(told, level))
 
 
-def _explain_object(
+def _object_explanation_response(
     request: Request, served: ServedCluster, question: HelpQuestion, level: int, deadline: float | None
 ) -> Response:
     _validate_level(level)
-    cluster, unwanted, sees = served.cluster, partial(has_disconnected, request), visibility_check(request)
+    cluster, unwanted, sees = (
+        served.cluster,
+        partial(has_disconnected, request),
+        make_visibility_predicate(request),
+    )
     if deadline is None and question.at is not None:
         explanation = served.help.why(question, unwanted, level, sees).explanation
     else:
@@ -165,7 +171,9 @@ def _explain_object(
 
 
 @router.get(
-    "/why", summary="Jobs that have not started", responses=route_responses(UnstartedJobs, 400, 404, 410, 429)
+    "/why",
+    summary="Jobs that have not started",
+    responses=openapi_responses(UnstartedJobs, 400, 404, 410, 429),
 )
 def unstarted(
     request: Request, served: ExistingCluster, namespace: NamespaceFilter = None, at: At = None
@@ -184,7 +192,9 @@ def visible_unstarted_jobs(
     within_s: float | None = None,
 ) -> UnstartedJobs:
     """The jobs that have not started, as far as the user sees them and they are checked `within_s`."""
-    jobs = overview_at(cluster, at, namespace, visibility_check(request.scope), on_started, within_s=within_s)
+    jobs = overview_at(
+        cluster, at, namespace, make_visibility_predicate(request.scope), on_started, within_s=within_s
+    )
     if namespace is None and not user_access_of(request).sees_all:
         jobs = replace(jobs, lacks=(*jobs.lacks, "only the namespaces in which you may list Pods were asked"))
     return jobs

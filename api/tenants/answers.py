@@ -1,7 +1,7 @@
 """The one place through which all answers go to a user who does not see all namespaces.
 
 Routes compute and cache their answers with all names. JSON, streams and plain text are filtered on their way
-out. A page is sent only if it was made of `filter_page_values`. Any other answer is refused.
+out. A page is sent only if it was made of `redact_page_values`. Any other answer is refused.
 """
 
 import re
@@ -22,7 +22,7 @@ from ganger.api.errors import error_response
 from ganger.api.tenants.common_words import WORD
 from ganger.api.tenants.names import NameIndex, namespace_of
 from ganger.api.tenants.records import redact_value
-from ganger.api.tenants.texts import RefusalFilter, TextFilter, humanize_hidden_names
+from ganger.api.tenants.texts import ErrorTextRedactor, TextRedactor, humanize_hidden_names
 from ganger.domain.errors import Forbidden, GangerError
 from ganger.domain.findings.phrase import CROSS_NAMESPACE_KINDS, Ref
 from ganger.domain.kube.wording import HIDDEN
@@ -48,7 +48,7 @@ _HIDDEN_LINK = re.compile(rf"<a [^>]*/(?:{re.escape(HIDDEN)}|{quote(HIDDEN)})[^>
 
 
 class TenantFilter:
-    """Filters the answers of `app`. It stands behind the `Guard`, which knows the user."""
+    """ASGI middleware that hides other namespaces' names in responses. It runs behind `AuthGuard`."""
 
     def __init__(self, app: ASGIApp) -> None:
         self._app = app
@@ -57,12 +57,12 @@ class TenantFilter:
         if ACCESS_KEY not in scope or user_access_of(scope).sees_all or _UNFILTERED.fullmatch(scope["path"]):
             await self._app(scope, receive, send)
             return
-        answer = scope[_ANSWER] = _FilteredAnswer(scope, receive, send)
+        answer = scope[_ANSWER] = _RedactingResponse(scope, receive, send)
         await self._app(scope, answer.receive, answer.send)
-        await answer.finish()
+        await answer.send_buffered_body()
 
 
-def filter_page_values(
+def redact_page_values(
     request: Mapping[str, Any], values: Mapping[str, object], status: int = HTTPStatus.OK
 ) -> dict[str, object]:
     """The `values` for a template, as the user may see them. It can wait, so call it in a thread."""
@@ -70,35 +70,35 @@ def filter_page_values(
     if answer is None:
         return dict(values)
     answer.is_filtered_page = True
-    texts = answer.text_filter(is_refusal=status in _REFUSALS)
+    texts = answer.make_text_redactor(is_refusal=status in _REFUSALS)
     return {name: redact_value(value, texts) for name, value in values.items()}
 
 
-def visibility_check(request: Mapping[str, Any]) -> Callable[[str], bool]:
+def make_visibility_predicate(request: Mapping[str, Any]) -> Callable[[str], bool]:
     """Return a test of whether the user sees an object, by its subject, for lists and searches.
 
     It can wait, so call it in a thread, and not with a lock.
     """
     access = user_access_of(request)
 
-    def sees(subject: str) -> bool:
+    def can_see_object(subject: str) -> bool:
         if Ref.parse(subject).kind in CROSS_NAMESPACE_KINDS:
             return access.sees_all
         home = namespace_of(subject)
         return home is None or access.can_see_namespace(home)
 
-    return sees
+    return can_see_object
 
 
-class _FilteredAnswer:
-    """One answer on its way out. A stream goes line by line; any other answer goes with `finish`."""
+class _RedactingResponse:
+    """Redacts one response: a stream line by line, any other body when it is complete."""
 
     def __init__(self, scope: Scope, receive: Receive, send: Send) -> None:
         self.is_filtered_page = False
         self._scope, self._receive, self._send = scope, receive, send
         self._access = user_access_of(scope)
         self._asked = {
-            each.namespace for each in self._access.granted_rights() if isinstance(each, ResourceRight)
+            each.namespace for each in self._access.rights_granted_so_far() if isinstance(each, ResourceRight)
         }
         self._cluster = scope.get(CLUSTER_KEY, scope["app"].state.clusters.default)
         self._request = bytearray(f"{scope['path']} ".encode() + scope["query_string"] + b" ")
@@ -106,15 +106,15 @@ class _FilteredAnswer:
         self._is_stream = False
         self._unsent = b""
 
-    def text_filter(self, *, is_refusal: bool) -> TextFilter:
-        """A filter which knows all names up to now. So make it after the data that it is for."""
+    def make_text_redactor(self, *, is_refusal: bool) -> TextRedactor:
+        """Build a redactor that knows all names up to now, so call this after reading the data."""
         served = self._scope["app"].state.clusters.get_if_open(self._cluster)
         index = NameIndex() if served is None else served.names.catch_up(served.cluster.log)
         sees = partial(self._can_see_namespace, index)
         if not is_refusal:
-            return TextFilter(index, sees, self._cluster)
+            return TextRedactor(index, sees, self._cluster)
         written = WORD.findall(unquote_plus(self._request.decode("latin-1")))
-        return RefusalFilter(sees, self._cluster, set(written))
+        return ErrorTextRedactor(sees, self._cluster, set(written))
 
     def _can_see_namespace(self, index: NameIndex, namespace: str) -> bool:
         """The namespace of an allowed request is visible. Kubernetes is asked only about real ones."""
@@ -132,7 +132,7 @@ class _FilteredAnswer:
             self._start = message
             self._is_stream = "content-length" not in self._headers
             if self._is_stream:
-                await run_in_threadpool(self._filter_headers)
+                await run_in_threadpool(self._redact_headers)
                 await self._send(self._start)
             return
         self._unsent += message.get("body", b"")
@@ -140,14 +140,14 @@ class _FilteredAnswer:
             in_lines = message.get("more_body") and not self.is_filtered_page
             end = self._unsent.rfind(b"\n") + 1 if in_lines else len(self._unsent)
             whole, self._unsent = self._unsent[:end], self._unsent[end:]
-            await self._send({**message, "body": await run_in_threadpool(self._filtered_body, whole)})
+            await self._send({**message, "body": await run_in_threadpool(self._redact_body, whole)})
 
-    async def finish(self) -> None:
+    async def send_buffered_body(self) -> None:
         if self._is_stream or not self._start:
             return
         try:
-            await run_in_threadpool(self._filter_headers)
-            body = await run_in_threadpool(self._filtered_body, self._unsent)
+            await run_in_threadpool(self._redact_headers)
+            body = await run_in_threadpool(self._redact_body, self._unsent)
         except GangerError as error:
             await error_response(error)(self._scope, self._receive, self._send)
             return
@@ -159,35 +159,35 @@ class _FilteredAnswer:
     def _headers(self) -> MutableHeaders:
         return MutableHeaders(scope=self._start)
 
-    def _filter_headers(self) -> None:
+    def _redact_headers(self) -> None:
         del self._headers["etag"]  # it is a hash of what was not filtered
         self._start["headers"] = [
-            (name, self._filtered_header(name, value)) for name, value in self._start["headers"]
+            (name, self._redact_header(name, value)) for name, value in self._start["headers"]
         ]
 
-    def _filtered_header(self, name: bytes, value: bytes) -> bytes:
+    def _redact_header(self, name: bytes, value: bytes) -> bytes:
         if name == b"location":
-            return self.text_filter(is_refusal=False).filter_link(value.decode()).encode()
-        return self.text_filter(is_refusal=True)(value.decode()).encode() if name == b"warning" else value
+            return self.make_text_redactor(is_refusal=False).redact_link(value.decode()).encode()
+        return (
+            self.make_text_redactor(is_refusal=True)(value.decode()).encode() if name == b"warning" else value
+        )
 
-    def _filtered_body(self, body: bytes) -> bytes:
+    def _redact_body(self, body: bytes) -> bytes:
         """Raises Forbidden for a media type which cannot be filtered."""
         if not body:
             return body
         media_type = self._headers.get("content-type", "").partition(";")[0]
         if media_type == "text/html" and self.is_filtered_page:
             return humanize_hidden_names(_HIDDEN_LINK.sub(r"<span>\1</span>", body.decode())).encode()
-        texts = self.text_filter(is_refusal=self._start["status"] in _REFUSALS)
+        texts = self.make_text_redactor(is_refusal=self._start["status"] in _REFUSALS)
         if media_type == "text/plain":
             return texts(body.decode()).encode()
         if media_type in _JSON_IN:
             return (
-                _JSON_IN[media_type]
-                .sub(lambda found: _filtered_json(found[0], texts), body.decode())
-                .encode()
+                _JSON_IN[media_type].sub(lambda found: _redact_json(found[0], texts), body.decode()).encode()
             )
         raise Forbidden(f"forbidden: this answer ({media_type}) is only for users who see all namespaces")
 
 
-def _filtered_json(document: str, texts: TextFilter) -> str:
+def _redact_json(document: str, texts: TextRedactor) -> str:
     return msgspec.json.encode(redact_value(msgspec.json.decode(document), texts)).decode()

@@ -63,7 +63,7 @@ def needs_cluster_wide_right(subject: str) -> bool:
 
 
 class _NamespaceWords:
-    """Each namespace has its own limits, so a tenant cannot use up those of another."""
+    """The words of one namespace's manifests and messages, with limits that no other tenant shares."""
 
     def __init__(self) -> None:
         self.last_seen = 0
@@ -74,10 +74,14 @@ class _NamespaceWords:
     def add_free_text(self, document: bytes, position: int) -> None:
         """Index the words of all messages and reasons in `document`, which is JSON."""
         if texts := list(map(msgspec.json.decode, _FREE_TEXT.findall(document))):
-            self.told.add(self._foreign_names(chain.from_iterable(map(WORD.finditer, texts))), position)
-            self.told_alone.add(self._foreign_names(filter(None, map(WORD.fullmatch, texts))), position)
+            self.told.add(
+                self._possible_names_of_others(chain.from_iterable(map(WORD.finditer, texts))), position
+            )
+            self.told_alone.add(
+                self._possible_names_of_others(filter(None, map(WORD.fullmatch, texts))), position
+            )
 
-    def _foreign_names(self, words: Iterator[re.Match[str]]) -> Iterator[str]:
+    def _possible_names_of_others(self, words: Iterator[re.Match[str]]) -> Iterator[str]:
         return (found[0] for found in words if not self.own.has(found[0]) and may_be_name(found))
 
 
@@ -95,7 +99,10 @@ class NameIndex:
     def catch_up(self, log: EventLog) -> Self:
         """Index the new events of `log`, and return the index."""
         with self._lock:
-            if self._begins_after < log.begins_after() and (beginning := log.beginning()) is not None:
+            if (
+                self._begins_after < log.position_before_start()
+                and (beginning := log.read_start_with_events()) is not None
+            ):
                 self._position = max(self._position, beginning.head.position)
                 for line in beginning.carried:
                     self._index_event(line)
@@ -113,23 +120,23 @@ class NameIndex:
         """Whether a cluster-wide object has used `word`."""
         return self._shared.has(word)
 
-    def namespaces_using(self, word: str) -> list[str]:
+    def namespaces_using_word(self, word: str) -> list[str]:
         return [name for name, words in self._namespaces.copy().items() if words.own.has(word)]
 
-    def namespaces_with_mention(self, word: str, *, alone: bool = False) -> list[str]:
-        """The namespaces about whose objects others may have written `word`; `alone`: as a whole message."""
+    def namespaces_with_message_word(self, word: str, *, alone: bool = False) -> list[str]:
+        """Return the namespaces whose status messages may contain `word`; if `alone`, consist of it."""
         return [
             name
             for name, words in self._namespaces.copy().items()
             if (words.told_alone if alone else words.told).may_have(word)
         ]
 
-    def claiming_namespaces(self, subject: str) -> list[str]:
+    def namespaces_claiming_volume(self, subject: str) -> list[str]:
         """The namespaces which have ever claimed a PersistentVolume."""
         return list(self._claimants.get(subject, ()))
 
     def _forget_before(self, position: int) -> None:
-        """Drop what an earlier prune has removed. A running answer can still have that of the last one."""
+        """Drop the words last seen before `position`, the previous prune: responses may need later ones."""
         self._shared.forget_before(position)
         for name, words in self._namespaces.copy().items():
             if words.last_seen < position:
@@ -142,21 +149,21 @@ class NameIndex:
             if (left := {name: last for name, last in seen.items() if last >= position})
         }
 
-    def _touch_namespace(self, namespace: str) -> _NamespaceWords:
+    def _mark_seen_and_get_words(self, namespace: str) -> _NamespaceWords:
         words = self._namespaces[namespace]
         words.last_seen = self._position
         return words
 
     def _index_event(self, line: bytes) -> None:
         event = _decode(line)
-        if home := _claiming_namespace(event):
+        if home := _claim_ref_namespace(event):
             self._claimants.setdefault(event.subjects[0], {})[home] = self._position
         for subject in (*(f"Pod/{key}" for key in event.payload.victims), *event.subjects):
             if namespace := namespace_of(subject):
                 home = namespace
-                self._touch_namespace(home).own.add(subject.split("/", 2)[1:], self._position)
+                self._mark_seen_and_get_words(home).own.add(subject.split("/", 2)[1:], self._position)
         if home is not None and event.type == VerdictObserved.__name__:
-            self._touch_namespace(home).add_free_text(line, self._position)
+            self._mark_seen_and_get_words(home).add_free_text(line, self._position)
         # An attachment has no namespace, but the name of its volume must stay in that of the claim.
         if (manifest := event.payload.object) is None or needs_cluster_wide_right(event.subjects[0]):
             return
@@ -166,15 +173,19 @@ class NameIndex:
             # These kinds are trimmed to declared fields. So only a message can name other namespaces.
             own = _words_in(manifest.metadata, manifest.spec, _FREE_TEXT.sub(b"", bytes(manifest.status)))
             missing = _MISSING_HERE.findall(line) if _OF_KUBELET.search(line) else ()
-            self._touch_namespace(home).own.add(chain(own, map(bytes.decode, missing)), self._position)
-            self._touch_namespace(home).add_free_text(line, self._position)
+            self._mark_seen_and_get_words(home).own.add(
+                chain(own, map(bytes.decode, missing)), self._position
+            )
+            self._mark_seen_and_get_words(home).add_free_text(line, self._position)
         else:
             # The words of its status are not its own: there a scheduler can name objects of other namespaces.
-            self._touch_namespace(home).own.add(_words_in(manifest.metadata, manifest.spec), self._position)
-            self._touch_namespace(home).add_free_text(bytes(manifest.status), self._position)
+            self._mark_seen_and_get_words(home).own.add(
+                _words_in(manifest.metadata, manifest.spec), self._position
+            )
+            self._mark_seen_and_get_words(home).add_free_text(bytes(manifest.status), self._position)
 
 
-def _claiming_namespace(event: _NamingLine) -> str | None:
+def _claim_ref_namespace(event: _NamingLine) -> str | None:
     """The namespace in the `claimRef` of a PersistentVolume."""
     volume = event.payload.object
     if volume is None or not volume.spec or Ref.parse(event.subjects[0]).kind != PERSISTENT_VOLUME.name:

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 import msgspec
 
-from ganger.api.tenants.texts import PageLink, TextFilter
+from ganger.api.tenants.texts import PageLink, TextRedactor
 from ganger.domain.kube.kinds import NAMESPACE, PERSISTENT_VOLUME, VOLUME_ATTACHMENT
 from ganger.domain.kube.wording import HIDDEN
 
@@ -41,7 +41,7 @@ _UNFILTERED_FIELDS: Final = ("apiVersion", "metadata", "spec")
 """The parts of a visible manifest which stay as they are, since clients write them back."""
 
 
-def redact_value(value: Any, texts: TextFilter, *, hidden: bool = False) -> Any:
+def redact_value(value: Any, texts: TextRedactor, *, hidden: bool = False) -> Any:
     """A copy of `value` without hidden names. `hidden`: it is a part of a record about a hidden object.
 
     Raises TypeError for a value whose fields cannot be read.
@@ -49,7 +49,7 @@ def redact_value(value: Any, texts: TextFilter, *, hidden: bool = False) -> Any:
     if isinstance(value, _NAMELESS_TYPES):
         return value
     if isinstance(value, str):
-        shown = texts.filter_link(value) if isinstance(value, PageLink) else texts(value)
+        shown = texts.redact_link(value) if isinstance(value, PageLink) else texts(value)
         return value if shown == value else shown  # Markup stays Markup only if it is unchanged
     if isinstance(value, msgspec.Raw):
         return redact_value(msgspec.json.decode(value), texts, hidden=hidden)
@@ -63,7 +63,7 @@ def redact_value(value: Any, texts: TextFilter, *, hidden: bool = False) -> Any:
     return _redact_instance(value, texts, hidden=hidden)
 
 
-def _redact_instance(value: Any, texts: TextFilter, *, hidden: bool) -> Any:
+def _redact_instance(value: Any, texts: TextRedactor, *, hidden: bool) -> Any:
     if isinstance(value, msgspec.Struct):
         return msgspec.structs.replace(
             value, **_redact_fields(msgspec.structs.asdict(value), texts, hidden=hidden)
@@ -77,22 +77,22 @@ def _redact_instance(value: Any, texts: TextFilter, *, hidden: bool) -> Any:
     return shown
 
 
-def _redact_fields(fields: Mapping[str, Any], texts: TextFilter, *, hidden: bool) -> dict[str, Any]:
+def _redact_fields(fields: Mapping[str, Any], texts: TextRedactor, *, hidden: bool) -> dict[str, Any]:
     if hidden or _is_about_hidden_object(fields, texts):
         return {
             name: redact_value(each, texts, hidden=True)
             if name in _VISIBLE_FIELDS
-            else _strip_to_figures(each, texts)
+            else _redact_all_but_amounts(each, texts)
             for name, each in fields.items()
         }
     if "source" in fields and isinstance(fields.get("lacks"), list):
         # ClusterObserved names the namespace which was read, and quotes errors of the API server.
-        fields = {**fields, "lacks": _strip_to_figures(fields["lacks"], texts)}
+        fields = {**fields, "lacks": _redact_all_but_amounts(fields["lacks"], texts)}
     as_written = _UNFILTERED_FIELDS if "metadata" in fields else ("apiVersion",)
     return {name: each if name in as_written else redact_value(each, texts) for name, each in fields.items()}
 
 
-def _is_about_hidden_object(fields: Mapping[str, Any], texts: TextFilter) -> bool:
+def _is_about_hidden_object(fields: Mapping[str, Any], texts: TextRedactor) -> bool:
     if "payload" in fields and not isinstance(fields["payload"], str):  # an event of the log, not a label
         payload = fields["payload"]
         facts = msgspec.json.decode(payload) if isinstance(payload, msgspec.Raw) else payload
@@ -101,9 +101,11 @@ def _is_about_hidden_object(fields: Mapping[str, Any], texts: TextFilter) -> boo
         return True  # it could not be read, so its claim is not known
     namespace = fields.get("namespace")
     if fields.get("kind") == NAMESPACE.name:
-        namespace = (_nested_record(fields, "metadata") or fields).get("name") or fields.get("key")
+        namespace = (_mapping_field_or_empty(fields, "metadata") or fields).get("name") or fields.get("key")
     if fields.get("kind") == PERSISTENT_VOLUME.name:
-        namespace = _nested_record(_nested_record(fields, "spec"), "claimRef").get("namespace")
+        namespace = _mapping_field_or_empty(_mapping_field_or_empty(fields, "spec"), "claimRef").get(
+            "namespace"
+        )
     if namespace and isinstance(namespace, str):
         return not texts.sees(namespace)
     named = (each for name, each in fields.items() if isinstance(each, str) and name not in _ABOUT_OTHERS)
@@ -113,23 +115,22 @@ def _is_about_hidden_object(fields: Mapping[str, Any], texts: TextFilter) -> boo
     )
 
 
-def _nested_record(fields: Mapping[str, Any], name: str) -> Mapping[str, Any]:
-    """The record in a field. Labels can have the same name, with a text."""
+def _mapping_field_or_empty(fields: Mapping[str, Any], name: str) -> Mapping[str, Any]:
     part = fields.get(name)
     return part if isinstance(part, Mapping) else {}
 
 
-def _strip_to_figures(value: Any, texts: TextFilter) -> Any:
+def _redact_all_but_amounts(value: Any, texts: TextRedactor) -> Any:
     """Return only the numbers, amounts and subjects of `value`."""
     if isinstance(value, _NAMELESS_TYPES):
         return value
     if isinstance(value, str):
-        is_reference = texts.namespace_in(value) and (
+        is_reference = texts.namespace_of_reference(value) and (
             texts.is_hidden_object(value) or _PLAIN_REFERENCE.fullmatch(value)
         )
         return texts(value) if not value or is_reference or _NODE_OR_AMOUNT.fullmatch(value) else HIDDEN
     if type(value) in (list, tuple):
-        return type(value)(_strip_to_figures(each, texts) for each in value if isinstance(each, str))
+        return type(value)(_redact_all_but_amounts(each, texts) for each in value if isinstance(each, str))
     if isinstance(value, Mapping | msgspec.Raw):
         return {}
     return redact_value(value, texts, hidden=True)

@@ -56,30 +56,30 @@ def humanize_hidden_names(text: str) -> str:
     return text.replace(HIDDEN_KEY, "a job in another namespace")
 
 
-class TextFilter:
-    """Filters the texts of one answer about `cluster`."""
+class TextRedactor:
+    """Hides the names of namespaces that the user may not see, in the texts of one response."""
 
     def __init__(self, index: NameIndex, sees: Callable[[str], bool], cluster: str) -> None:
         self.sees = sees
         self._index = index
         self._cluster = cluster
         self._filtered: dict[str, str] = {}
-        self._namespaces_told = cache(index.namespaces_with_mention)
+        self._namespaces_told = cache(index.namespaces_with_message_word)
 
-    def namespace_in(self, text: str) -> str | None:
+    def namespace_of_reference(self, text: str) -> str | None:
         """The namespace if all of `text` is a subject or a key with one, else None."""
         if _SUBJECT.fullmatch(text):
             return namespace_of(text)
         key = _KEY.fullmatch(text)
-        return key["namespace"] if key and self._may_be_key(key) else None
+        return key["namespace"] if key and self._may_be_namespaced_name(key) else None
 
     def is_hidden_object(self, text: str) -> bool:
         """Whether `text` is the subject or the key of an object which the user may not see."""
         if needs_cluster_wide_right(text):
             return True
-        namespace = self.namespace_in(text)
+        namespace = self.namespace_of_reference(text)
         return not all(
-            map(self.sees, self._index.claiming_namespaces(text) if namespace is None else [namespace])
+            map(self.sees, self._index.namespaces_claiming_volume(text) if namespace is None else [namespace])
         )
 
     def __call__(self, text: str) -> str:
@@ -90,12 +90,14 @@ class TextFilter:
             )
         return self._filtered[text]
 
-    def filter_link(self, url: str) -> str:
+    def redact_link(self, url: str) -> str:
         """Filter only the path of a link that ganger made: its query repeats the request."""
         return _PATH.sub(self._redact_path, url)
 
     def _redact_free_text(self, text: str) -> str:
-        text = _KEY_IN_TEXT.sub(self._redact_key, _PATH.sub(self._redact_path, _NAMESAKES.sub("", text)))
+        text = _KEY_IN_TEXT.sub(
+            self._redact_namespaced_name, _PATH.sub(self._redact_path, _NAMESAKES.sub("", text))
+        )
         text = WORD.sub(self._redact_word, text)
         return humanize_hidden_names(text) if HIDDEN in text else text
 
@@ -104,19 +106,23 @@ class TextFilter:
             found[0] if self.sees(found["namespace"]) else f"/namespaces/{HIDDEN}/{found['plural']}/{HIDDEN}"
         )
 
-    def _redact_key(self, found: re.Match[str]) -> str:
+    def _redact_namespaced_name(self, found: re.Match[str]) -> str:
         kind, namespace = found["kind"] or "", found["namespace"]
-        is_key = kind or self._may_be_key(found)
+        is_key = kind or self._may_be_namespaced_name(found)
         return kind + HIDDEN_KEY if is_key and not self.sees(namespace) else found[0]
 
-    def _may_be_key(self, found: re.Match[str]) -> bool:
+    def _may_be_namespaced_name(self, found: re.Match[str]) -> bool:
         """Return whether `a/b` may be `namespace/name`, also of an unknown namespace; `and/or` is not."""
         word = found["namespace"]
         return self._index.is_namespace(word) or not (is_common_word(word) or self._is_visible_word(word))
 
     def _redact_word(self, found: re.Match[str]) -> str:
         word = found[0]
-        is_foreign = may_be_name(found) and self._may_be_free_text(found) and not self._is_visible_word(word)
+        is_foreign = (
+            may_be_name(found)
+            and self._may_be_from_foreign_message(found)
+            and not self._is_visible_word(word)
+        )
         return HIDDEN if is_foreign else word
 
     def _is_visible_word(self, word: str) -> bool:
@@ -125,10 +131,10 @@ class TextFilter:
         return (
             word == self._cluster
             or index.is_cluster_wide_word(word)
-            or any(map(self.sees, index.namespaces_using(word)))
+            or any(map(self.sees, index.namespaces_using_word(word)))
         )
 
-    def _may_be_free_text(self, found: re.Match[str]) -> bool:
+    def _may_be_from_foreign_message(self, found: re.Match[str]) -> bool:
         """Return whether another program may have written the word. A uid in a sentence counts, too.
 
         A word alone is mostly a field or one of its states.
@@ -140,8 +146,8 @@ class TextFilter:
         return any(map(self.sees, self._namespaces_told(word, alone=word == text and word.isalpha())))
 
 
-class RefusalFilter(TextFilter):
-    """Hides only by the form of a name. `written` are the words of the request."""
+class ErrorTextRedactor(TextRedactor):
+    """Redacts error messages by the form of names alone. `written` are the words of the request."""
 
     def __init__(self, sees: Callable[[str], bool], cluster: str, written: Container[str]) -> None:
         super().__init__(NameIndex(), sees, cluster)
@@ -150,8 +156,8 @@ class RefusalFilter(TextFilter):
     def _is_visible_word(self, word: str) -> bool:
         return word in self._written
 
-    def _may_be_key(self, found: re.Match[str]) -> bool:
-        """A guessed namespace alone must not uncover a name in it."""
+    def _may_be_namespaced_name(self, found: re.Match[str]) -> bool:
+        """Treat `a/b` as a name unless the request has both words: a guessed namespace is not enough."""
         return not (
             is_common_word(found["namespace"]) or all(map(self._is_visible_word, WORD.findall(found[0])))
         )

@@ -158,7 +158,9 @@ class SecondScheduler:
 def first_verdict_of_attempt(cluster: Cluster, group: str, position: int) -> int:
     """The position of the first verdict in `group` on the attempt that has a verdict at `position`."""
     log, first = cluster.log, position
-    earliest = max(log.position_at(cluster.event(position).at - ATTEMPT_WINDOW_US), log.begins_after())
+    earliest = max(
+        log.position_at(cluster.event(position).at - ATTEMPT_WINDOW_US), log.position_before_start()
+    )
     reported: set[tuple[str, str]] = set()
     for stored in log.history(group, after=earliest, until=position):
         match EVENT_READER.decode_event(stored.type, stored.line).payload:

@@ -10,7 +10,7 @@ from ganger.cli.errors import CannotDo
 from ganger.cli.settings import Settings
 from ganger.domain.errors import GangerError
 from ganger.store.catalog import stream_names
-from ganger.store.engine import Store, can_write_caches, open_store
+from ganger.store.engine import Store, is_current_and_writable, open_store
 from ganger.store.errors import StoreError, StoreMissing
 from ganger.store.log import EventLog
 from ganger.worker.clocks import Clock, SystemClock, VirtualClock
@@ -28,7 +28,7 @@ def open_stored_cluster(settings: Settings, *, writable: bool = False) -> Iterat
         cluster = Cluster.open(store, settings.cluster, clock=SystemClock())
         if cluster.state.position == 0:
             raise _no_such_cluster_error(store, settings.cluster)
-        if cluster.state.observed is not None and cluster.log.recorded_until() is None:
+        if cluster.state.observed is not None and cluster.log.last_recorder_commit_time() is None:
             cluster.clock = VirtualClock(cluster.state.at)  # an imported cluster's clock is at its last event
         yield cluster
         _print_cluster_notes(cluster)
@@ -98,7 +98,7 @@ def opened_store(
 def may_write_caches(settings: Settings) -> bool:
     """Whether a question may open the store for writing. It must not upgrade tables that others still use."""
     try:
-        return settings.observed is None and can_write_caches(settings.store)
+        return settings.observed is None and is_current_and_writable(settings.store)
     except StoreError:  # opening it for reading reports the error
         return False
 

@@ -97,9 +97,9 @@ def prepare_server(
     settings: Settings, options: ServerOptions
 ) -> Iterator[Callable[[RecorderOrScheduler], int]]:
     """Yield a function that runs the server. Invalid `options` fail before anything is recorded."""
-    from ganger.api.server import open_endpoint, serve
+    from ganger.api.server import bind_port_and_load_auth, serve
 
-    with open_endpoint(options, settings.cluster) as endpoint:
+    with bind_port_and_load_auth(options, settings.cluster) as endpoint:
         yield lambda follower: serve(
             settings.store,
             settings.cluster,

@@ -43,7 +43,7 @@ def describe_gaps_at(log: EventLog, at: int) -> tuple[str, ...]:
     """A sentence for each gap that a moment is in, also for one that a killed recorder could not write."""
     gaps = [each.gap for each in gaps_between(log, at, at)]
     sentences = tuple(map(describe_watch_gap, gaps))
-    last = log.recorded_until()
+    last = log.last_recorder_commit_time()
     if last is None or at < last + OVERDUE_US or any(gap.cause == "stopped" for gap in gaps):
         return sentences
     return (f"nothing has been recorded since {rfc3339(last)}: check that `ganger record` runs", *sentences)

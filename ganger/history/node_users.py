@@ -166,7 +166,7 @@ def _node_uses_during_wait(
     occupants |= {each.subject: each for each in (*younger_jobs_started_first(last, anything), *wait.holders)}
     manifests = {
         stored.position: EVENT_READER.decode_event(stored.type, stored.line)
-        for stored in cluster.log.read_positions([each.manifest for each in occupants.values()])
+        for stored in cluster.log.events_at_positions([each.manifest for each in occupants.values()])
     }
     uses = []
     for each in occupants.values():

@@ -135,7 +135,7 @@ class AdmissionDescriber:
             if found := _job_by_uid_in_state(cluster.state, uid):
                 return found
         for position in (stored.position, cluster.log.position_at(stored.at)):
-            if position >= cluster.log.begins_after() and (
+            if position >= cluster.log.position_before_start() and (
                 found := _job_by_uid_in_state(cluster.state_at(position), uid)
             ):
                 return found

@@ -238,8 +238,8 @@ def _resolve_span(cluster: Cluster, since: Moment | None, until: Moment | None) 
         raise BadRequest(
             f"the end, {rfc3339_micro(end.now)}, is before the start, {rfc3339_micro(begin.now)}"
         )
-    if (begin.now, begin.position) < (begins, cluster.log.begins_after()):
-        begin = Moment(cluster.log.begins_after(), min(begins, end.now))
+    if (begin.now, begin.position) < (begins, cluster.log.position_before_start()):
+        begin = Moment(cluster.log.position_before_start(), min(begins, end.now))
     return _Span(begin, end, totals, past)
 
 

@@ -81,7 +81,7 @@ class ClockCheck:
         if problem := self.describe_problem():
             raise ClockWrong(problem)
         if isinstance(self._clock, SystemClock):
-            self._skew.check(self._clock.wall, self._clock.steady)
+            self._skew.raise_if_skewed(self._clock.wall, self._clock.steady)
 
     def _sync_with_server(self, clock: SystemClock) -> None:
         server_time, wall, own = self._ask(), self._wall, clock.offset_us

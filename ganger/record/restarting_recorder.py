@@ -26,9 +26,9 @@ def has_store_gone_back(cluster: Cluster, error: GangerError) -> bool:
     with suppress(StoreError):  # the log remembers a loss
         cluster.log.head()
     if isinstance(error, StoreWentBack):
-        cluster.log.seen.record_loss(str(error))
+        cluster.log.seen.record_rewind(str(error))
     elif isinstance(error, StaleEpoch) and error.current <= error.epoch:
-        cluster.log.seen.record_loss(f"it no longer has the lease with epoch {error.epoch}")
+        cluster.log.seen.record_rewind(f"it no longer has the lease with epoch {error.epoch}")
     return cluster.log.seen.loss is not None
 
 

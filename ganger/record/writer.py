@@ -21,7 +21,7 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.record.arrivals import Scope
 from ganger.record.logged_gaps import gaps_by_kind
-from ganger.store.recorder_pages import RecorderPages
+from ganger.store.recorder_pages import RecorderResumeState
 from ganger.worker.cluster import Cluster
 
 OBSERVER_REVISION: Final = 8
@@ -63,7 +63,7 @@ class RecordWriter:
         cluster.is_recording = True
         self._cluster = cluster
         self._keep = keep
-        self._pages = RecorderPages(cluster.log.store, cluster.log.stream, epoch)
+        self._pages = RecorderResumeState(cluster.log.store, cluster.log.stream, epoch)
         self._reconciler = reconciler
         self._unlisted: set[ObjectName] = set()
         self._memory: _RecorderState | None = None
@@ -77,7 +77,7 @@ class RecordWriter:
         )
         is_new = self._write_first_event(first)
         check_same_record(cluster, identity, keep)
-        written_at = self._pages.take_over()
+        written_at = self._pages.fence_earlier_recorders()
         self.written_at = None if is_new else written_at
         """When an earlier recorder last wrote, if only versions; None for a new log."""
         if cluster.lost_head is not None:
@@ -178,7 +178,7 @@ class RecordWriter:
 
     def _load_state(self) -> _RecorderState:
         if self._memory is None:
-            journal = Journal(self._pages.read())
+            journal = Journal(self._pages.read_pages())
             observer = Observer(
                 journal,
                 self._keep,
@@ -207,9 +207,9 @@ class RecordWriter:
             memory.versions[name], memory.revisions[name] = version, OBSERVER_REVISION
         body, complete = memory.journal.take_page_of_changes()
         events = self._cluster.append_observed(
-            payloads, partial(self._pages.add, body=body, complete=complete, at=now), listing=listing
+            payloads, partial(self._pages.add_page, body=body, complete=complete, at=now), listing=listing
         )
-        self._pages.note_commit()
+        self._pages.mark_last_page_committed()
         self._memory = memory
         return events
 

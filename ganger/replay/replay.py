@@ -39,7 +39,7 @@ from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_sta
 from ganger.domain.state.state import State
 from ganger.replay.advice_replayer import AdviceReplayer
 from ganger.replay.decision_replayer import DecisionReplayer, LoggedAttempt, read_attempt
-from ganger.store.beginnings import Start
+from ganger.store.beginnings import LogStart
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, StoredEvent
 from ganger.store.files.archive import read_archive
 from ganger.store.files.compression import open_archive, read_lines
@@ -72,7 +72,7 @@ _encode = msgspec.json.Encoder().encode
 class ReplaySource(Protocol):
     """A log that can be read from its beginning several times."""
 
-    def beginning(self) -> Start | None:
+    def beginning(self) -> LogStart | None:
         """Return the State at which the log begins; None if it begins at position 1."""
         ...
 
@@ -91,7 +91,7 @@ class StoredLog:
     def __init__(self, log: EventLog) -> None:
         self.log = log
 
-    def beginning(self) -> Start | None:
+    def beginning(self) -> LogStart | None:
         """Return the State at which the log begins; None if it begins at position 1."""
         return self.log.read_start()
 
@@ -101,7 +101,7 @@ class StoredLog:
 
     def attempts(self) -> Iterator[StoredEvent]:
         """The GroupAttempted events, oldest first."""
-        return self.log.events_of_type(ATTEMPT, after=self.log.begins_after())
+        return self.log.events_of_type(ATTEMPT, after=self.log.position_before_start())
 
 
 class ArchivedLog:
@@ -110,7 +110,7 @@ class ArchivedLog:
     def __init__(self, path: str | PathLike[str]) -> None:
         self.path = Path(path)
 
-    def beginning(self) -> Start | None:
+    def beginning(self) -> LogStart | None:
         """Return the State at which the log begins; None if at position 1. Raises BadArchive."""
         with open_archive(self.path, "r") as source:
             return read_archive(read_lines(source)).start
@@ -348,7 +348,7 @@ class _Replay:
             assert self._snapshots is not None
             if position != stored.position:
                 continue
-            body, fault = self._snapshots.read_and_check(position)
+            body, fault = self._snapshots.read_body_or_fault(position)
             if body is None and fault is None:
                 continue
             self._compared += 1

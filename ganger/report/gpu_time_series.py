@@ -98,7 +98,7 @@ def _projection_cost(cluster: Cluster, since: int) -> int:
     if isinstance(cluster, ListedCluster):
         return cluster.position
     log, pods = cluster.log, len(cluster.state.pods)
-    begins = log.begins_after()
+    begins = log.position_before_start()
     cache = ReportCache(log, begins=begins, format=FORMAT)
     with suppress(StoreError):  # the projection then does without the cache
         if pods <= MAX_PROJECTION_COST and (cached := cache.load(LATEST + 1)) is not None:

@@ -81,7 +81,7 @@ def build_projection(
     notes = []
     if observed is not None and not is_in_memory:
         # A record knows nothing of the time after its recorder's last heartbeat, or after its import.
-        heartbeat = log.recorded_until()
+        heartbeat = log.last_recorder_commit_time()
         if heartbeat is None or heartbeat + OVERDUE_US <= end:
             end = max(log.head().at, heartbeat or 0)
             if heartbeat is not None and (until is None or until > end):
@@ -94,7 +94,7 @@ def build_projection(
     if is_list:
         begin = min([begin, *(each.created for each in jobs[:1])])
         notes.append(DELETED_JOBS_NOTE)
-    elif log.begins_after() and (since is None or since < begin):
+    elif log.position_before_start() and (since is None or since < begin):
         notes.append(
             f"The events before {rfc3339(begin)} were pruned or not exported, so that time is missing."
         )
@@ -119,11 +119,11 @@ def _fold_in_memory(cluster: Cluster, stop: Callable[[], bool]) -> _Folded:
 
 def _fold_stored_log(cluster: Cluster, since: int, stop: Callable[[], bool]) -> _Folded:
     while True:
-        begins = cluster.log.begins_after()
+        begins = cluster.log.position_before_start()
         try:
             return _fold_from_cache(cluster, begins, since, stop)
         except Expired:
-            if cluster.log.begins_after() == begins:  # else it was pruned meanwhile
+            if cluster.log.position_before_start() == begins:  # else it was pruned meanwhile
                 raise
 
 
@@ -137,7 +137,7 @@ def _fold_from_cache(cluster: Cluster, begins: int, since: int, stop: Callable[[
         _add_note_once(cluster, f"the cache of reports was not read: {error}")
     resumed = None if cached is None else _resume_from_cache(cluster, cached, stop)
     if resumed is None:
-        cache.discard_loaded()
+        cache.replace_on_next_save()
     tracker, jobs, capacity = resumed or (JobTracker(cluster, first_state(log)), [], [])
     state, head = tracker.state, log.head().position
     while True:

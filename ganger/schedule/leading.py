@@ -133,7 +133,7 @@ class LeaderCandidate:
                 log.warning("%s; this replica waits", held)
             self._waits_for = held.holder
             if began >= self._checked_until_s:
-                with self._store.writing() as connection:
+                with self._store.write_transaction() as connection:
                     self._store.backend.lock_stream(connection, self._stream)
                 self._checked_until_s = began + HEARTBEAT_INTERVAL_S
             return None

@@ -72,7 +72,7 @@ def _first_difference(options: argparse.Namespace) -> Difference | None:
         "fork": lambda: fork_difference(log),
         "replay": lambda: replay_difference(log),
         "snapshot": lambda: snapshot_difference(log),
-        "rules": lambda: None if log.beginning() else RuleCheck().check_events(events_of(log)),
+        "rules": lambda: None if log.read_start_with_events() else RuleCheck().check_events(events_of(log)),
         "policy": lambda: policy_difference(first_state(log), events_of(log)),
         "processes": check_in_processes,
         "plugin": check_plugins,

@@ -82,7 +82,7 @@ def save_log_to_file(source: ReplaySource) -> Path:
     """A file with the log. It is named by its hash, since a test can fail with many logs."""
     if isinstance(source, ArchivedLog):
         return source.path
-    beginning = source.log.beginning() if isinstance(source, StoredLog) else None
+    beginning = source.log.read_start_with_events() if isinstance(source, StoredLog) else None
     events = list(source.events())
     head = EMPTY_HEAD if beginning is None else beginning.head
     head = LogHead(events[-1].position, events[-1].hash, events[-1].at) if events else head

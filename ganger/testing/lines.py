@@ -13,7 +13,7 @@ from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
 from ganger.domain.state.snapshots.codec import decode_state
 from ganger.domain.state.state import State
 from ganger.replay.replay import DECISION_TYPES, ArchivedLog, ReplaySource
-from ganger.store.beginnings import Start
+from ganger.store.beginnings import LogStart
 from ganger.store.chain import StoredEvent
 from ganger.testing.manifests import Manifest
 from ganger.testing.memory_cluster import MemoryCluster
@@ -25,7 +25,7 @@ Log: TypeAlias = ReplaySource | str | os.PathLike[str]
 class Lines:
     """A log with the given lines. Its hash chain is computed, so it is always correct."""
 
-    def __init__(self, lines: Sequence[bytes], beginning: Start | None = None) -> None:
+    def __init__(self, lines: Sequence[bytes], beginning: LogStart | None = None) -> None:
         self._beginning = beginning
         self.stored: list[StoredEvent] = []
         previous = GENESIS if beginning is None else beginning.head.hash
@@ -34,7 +34,7 @@ class Lines:
             previous = chained_hash(previous, line)
             self.stored.append(StoredEvent(read.position, read.kind, read.at, line, previous))
 
-    def beginning(self) -> Start | None:
+    def beginning(self) -> LogStart | None:
         """Return the State at which the log begins; None if it begins at position 1."""
         return self._beginning
 

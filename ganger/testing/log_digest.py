@@ -16,7 +16,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
-from ganger.store.beginnings import Start
+from ganger.store.beginnings import LogStart
 from ganger.testing.decisions import decision_to_plain_data, replay_difference
 from ganger.testing.differences import Difference
 from ganger.testing.lines import Lines, events_of, first_state
@@ -27,7 +27,7 @@ class Task(msgspec.Struct, frozen=True):
     """Fold `lines` in pieces of `size`; one by one if the task `is_traced`."""
 
     lines: list[bytes]
-    beginning: Start | None
+    beginning: LogStart | None
     plugins: list[OwnPlugin]
     size: int = 1
     is_traced: bool = False

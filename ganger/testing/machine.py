@@ -304,7 +304,7 @@ class ClusterMachine(RuleBasedStateMachine):
         self._assert_nothing_is_due()
 
     def _assert_nothing_is_due(self) -> None:
-        if self.cluster.log.begins_after():
+        if self.cluster.log.position_before_start():
             return  # the rules are computed from the whole log
         self.the_scheduling_rules_pass()
         if self.worker.limits.decisions:

@@ -161,7 +161,7 @@ def _job_conclusions(case: Case, budget: _Budget) -> Conclusions:
     cluster, now = case.cluster, _run_checks(case, budget)
     deleted = first_finding_with_code(now.findings, Code.CONTROLLER_DELETED)
     began = None if deleted is None else job_deletion_event(cluster.log, case.ref, case.state.position)
-    if deleted is None or began is None or began.position <= cluster.log.begins_after():
+    if deleted is None or began is None or began.position <= cluster.log.position_before_start():
         return now
     before = _run_checks(Case(cluster, cluster.state_at(began.position - 1), began.at, case.ref, case.level))
     now = replace(now, findings=(*(each for each in before.findings if each.is_blocking), deleted))

@@ -214,7 +214,7 @@ class CommittingLog(FoldedLog):
     def _log_for_append(self) -> EventLog:
         """The log, for appending. Raises ClockWrong if this machine's clock is wrong."""
         if isinstance(self.clock, SystemClock):
-            self.log.store.clock_skew.check(self.clock.wall, self.clock.steady)
+            self.log.store.clock_skew.raise_if_skewed(self.clock.wall, self.clock.steady)
         return self.log
 
 

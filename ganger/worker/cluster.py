@@ -23,7 +23,7 @@ from ganger.worker.object_views import ObjectViews
 
 if TYPE_CHECKING:  # slow to import, and not needed for reading a file
     from ganger.store.engine import Store
-    from ganger.store.samples import Samples
+    from ganger.store.samples import TimelineSampleCache
     from ganger.store.snapshots import Snapshots
     from ganger.worker.batch import Batch, Request, RequestOutcome
 
@@ -51,7 +51,7 @@ class Cluster(CommittingLog, ObjectViews):
         *,
         clock: Clock,
         new_uid: Callable[[], str] = random_uid,
-        samples: "Samples | None" = None,
+        samples: "TimelineSampleCache | None" = None,
     ) -> None:
         super().__init__(log, snapshots, clock=clock, samples=samples)
         self._new_uid = new_uid

@@ -22,7 +22,7 @@ from ganger.worker.past_totals import TOTALS_FORMAT, PastTotals, TotalsBetween, 
 
 if TYPE_CHECKING:  # slow to import, and not needed for reading a file
     from ganger.store.engine import Store
-    from ganger.store.samples import Samples
+    from ganger.store.samples import TimelineSampleCache
     from ganger.store.snapshots import Snapshots
 
 
@@ -54,7 +54,7 @@ class FoldedLog:
         snapshots: "Snapshots | None",
         *,
         clock: Clock,
-        samples: "Samples | None" = None,
+        samples: "TimelineSampleCache | None" = None,
     ) -> None:
         self.log = log
         self.clock = clock
@@ -135,7 +135,7 @@ class FoldedLog:
             if lost.loss is None:
                 return
             self._drop_state(self.position)
-            store.create_if_removed()
+            store.recreate_file_if_removed()
             log, snapshots, samples = open_log(store, self.log.stream)
             new = FoldedLog(log, snapshots, clock=self.clock, samples=samples)
             self.log, self._snapshots, self.past_totals = new.log, new._snapshots, new.past_totals
@@ -149,7 +149,7 @@ class FoldedLog:
 
     def state_at(self, position: int) -> State:
         """A new State for `position`. Raises Expired if the log does not contain it."""
-        head, begins = self.log.head().position, self.log.begins_after()
+        head, begins = self.log.head().position, self.log.position_before_start()
         if position > head:
             raise Expired(f"position {position} is in the future: the log ends at {head}")
         if position < begins:
@@ -171,11 +171,11 @@ class FoldedLog:
 
     def events_at(self, positions: Collection[int]) -> dict[int, Event]:
         """The events at those of `positions` that the log has."""
-        stored = self.log.read_positions(list(positions))
+        stored = self.log.events_at_positions(list(positions))
         return {each.position: EVENT_READER.decode_event(each.type, each.line) for each in stored}
 
     def _read_events(self, after: int, until: int | None = None) -> Iterator[Event]:
-        if after == 0 and (begins := self.log.begins_after()):
+        if after == 0 and (begins := self.log.position_before_start()):
             raise before_log_start_error(0, begins)
         return (EVENT_READER.decode_event(stored.type, stored.line) for stored in self.log.read(after, until))
 
@@ -227,7 +227,7 @@ class FoldedLog:
             try:
                 return self._fold_from_snapshot(position)
             except Expired:
-                position = max(position, self.log.begins_after())
+                position = max(position, self.log.position_before_start())
                 self.jumps += 1
 
     def _fold_from_snapshot(self, position: int) -> State:
@@ -258,13 +258,13 @@ class FoldedLog:
             return first_state(self.log)
 
 
-def open_log(store: "Store", name: str) -> "tuple[EventLog, Snapshots, Samples]":
+def open_log(store: "Store", name: str) -> "tuple[EventLog, Snapshots, TimelineSampleCache]":
     """Return the log of the cluster `name`, with the snapshots and the samples that are stored beside it."""
-    from ganger.store.samples import Samples
+    from ganger.store.samples import TimelineSampleCache
     from ganger.store.snapshots import Snapshots
 
     log = EventLog(store, name, is_followed=True)
-    return log, Snapshots(store, name, format=FORMAT), Samples(store, name, format=TOTALS_FORMAT)
+    return log, Snapshots(store, name, format=FORMAT), TimelineSampleCache(store, name, format=TOTALS_FORMAT)
 
 
 def first_state(log: EventLog) -> State:

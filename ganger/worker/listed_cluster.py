@@ -15,7 +15,7 @@ from ganger.domain.log.events import Event, Payload, subjects_of_event
 from ganger.domain.log.upcasters import encode_event_for_append
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
-from ganger.store.beginnings import Start
+from ganger.store.beginnings import LogStart
 from ganger.store.chain import EMPTY_HEAD, LogHead, StoredEvent
 from ganger.store.log import MAX_POSITION, PAGE, EventLog, ExtraWrite
 from ganger.worker.clocks import Clock
@@ -51,20 +51,20 @@ class UnwrittenLog(EventLog):
         return self._store
 
     @contextmanager
-    def frozen_view(self) -> Iterator[EventLog]:  # type: ignore[override]
-        with EventLog(self.store, self.stream).frozen_view() as view:
+    def consistent_view(self) -> Iterator[EventLog]:  # type: ignore[override]
+        with EventLog(self.store, self.stream).consistent_view() as view:
             yield view
 
     def is_fork(self) -> bool:
         return False
 
-    def recorded_until(self) -> int | None:
+    def last_recorder_commit_time(self) -> int | None:
         return None
 
     def head_before_start(self) -> LogHead:
         return EMPTY_HEAD
 
-    def read_start(self) -> Start | None:
+    def read_start(self) -> LogStart | None:
         return None
 
     def head(self) -> LogHead:
@@ -76,14 +76,16 @@ class UnwrittenLog(EventLog):
         return bisect_right(self.events, at, key=lambda event: event.at)
 
     def get(self, position: int) -> StoredEvent | None:
-        return next(iter(super().read_positions([min(position, MAX_POSITION)])), None)
+        return next(iter(super().events_at_positions([min(position, MAX_POSITION)])), None)
 
-    def read_positions(self, positions: Sequence[int]) -> list[StoredEvent]:
+    def events_at_positions(self, positions: Sequence[int]) -> list[StoredEvent]:
         return [
             self._encode_event_at(each) for each in sorted(set(positions)) if 0 < each <= len(self.events)
         ]
 
-    def histories(self, names: Sequence[str], *, until: int) -> Iterator[tuple[str, StoredEvent]]:
+    def events_with_their_subject(
+        self, names: Sequence[str], *, until: int
+    ) -> Iterator[tuple[str, StoredEvent]]:
         return ((name, event) for name in names for event in self.history(name, until=until))
 
     def search_object_keys(

@@ -18,7 +18,7 @@ from ganger.store.errors import StoreError
 from ganger.store.rows import Sample
 
 if TYPE_CHECKING:
-    from ganger.store.samples import Samples
+    from ganger.store.samples import TimelineSampleCache
 
 SAMPLE_INTERVAL_US: Final = 300 * SECOND
 """The time between two round times. Charts whose points are further apart use multiples of it."""
@@ -68,7 +68,7 @@ def _next_round_time(at: int) -> int:
 class PastTotals:
     """The totals of the past of a log. Without `samples`, none are stored."""
 
-    def __init__(self, samples: "Samples | None") -> None:
+    def __init__(self, samples: "TimelineSampleCache | None") -> None:
         self._samples = samples
         self._new: list[TotalsBetween] = []
         self._last = 0

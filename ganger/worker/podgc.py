@@ -48,6 +48,6 @@ class PodGC:
             return {}
         positions = (since.position for since in state.absent.values())
         unknown = [position for position in positions if position not in self._imported]
-        for stored in self._log.read_positions(unknown):
+        for stored in self._log.events_at_positions(unknown):
             self._imported[stored.position] = decode_line(stored.line).actor == IMPORT
         return {node: since for node, since in state.absent.items() if not self._imported[since.position]}

@@ -28,8 +28,8 @@ from ganger.store.leases import (
     Lease,
     LeaseStatus,
     acquire,
+    leases_of_streams_with_work,
     release,
-    streams_with_pending_work,
     write_heartbeat,
 )
 from ganger.worker.cycle_worker import Worker
@@ -215,7 +215,7 @@ class Pool:
         if self._only is None:
             self._release_settled()
         elsewhere = set()
-        for found in streams_with_pending_work(self._store):
+        for found in leases_of_streams_with_work(self._store):
             name = found.stream
             if self._only not in (None, name) or name in self.ended:
                 continue

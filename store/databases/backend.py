@@ -9,7 +9,7 @@ from sqlalchemy import Connection, Engine
 
 from ganger.store.change_feed import ChangeConnection
 from ganger.store.errors import StoreError
-from ganger.store.rows import Rows, StreamRow
+from ganger.store.rows import RowsToWrite, StreamRow
 
 
 class DiskUsage(msgspec.Struct, frozen=True):
@@ -24,11 +24,11 @@ class DiskUsage(msgspec.Struct, frozen=True):
 
 
 class Backend(Protocol):
-    """One database engine. Connections are inside a transaction that the caller began.
+    """The operations that SQLite and PostgreSQL implement differently. Callers begin the transactions.
 
     `reader` is `engine` for transactions that see one state of the database, `writer` for those that write.
-    `write_unlocked` takes up to `unlocked_limit` events, 0 where it saves nothing. `clock` selects the time
-    in microseconds; None if the database runs on this machine's clock.
+    `write_if_head_unchanged` takes up to `unlocked_limit` events, 0 where it saves nothing. `clock` selects
+    the time in microseconds; None if the database runs on this machine's clock.
     """
 
     engine: Engine
@@ -37,9 +37,7 @@ class Backend(Protocol):
     unlocked_limit: int
     clock: str | None
 
-    def close(self) -> None:
-        """Close every connection."""
-        ...
+    def close(self) -> None: ...
 
     def write_transaction(self) -> AbstractContextManager[Connection]:
         """Begin a transaction of `writer` when it is this thread's turn."""
@@ -53,17 +51,18 @@ class Backend(Protocol):
         """Lock the stream until the transaction ends, and return its row, which is added if it is missing."""
         ...
 
-    def object_ids(self, connection: Connection, stream_id: int, subjects: Sequence[str]) -> dict[str, int]:
-        """The ids of those subjects that the stream already has."""
+    def object_ids_by_subject(
+        self, connection: Connection, stream_id: int, subjects: Sequence[str]
+    ) -> dict[str, int]:
+        """Return the numeric id of each of `subjects` that the stream already has."""
         ...
 
-    def write(self, connection: Connection, rows: Rows) -> None:
+    def write_rows(self, connection: Connection, rows: RowsToWrite) -> None:
         """Write `rows` under the lock of `lock_stream`, and notify the other processes at commit."""
         ...
 
-    def write_unlocked(self, rows: Rows) -> bool:
-        """Write `rows` in one round trip if the head is still `rows.before`; False, and nothing written, if
-        not."""
+    def write_if_head_unchanged(self, rows: RowsToWrite) -> bool:
+        """Write `rows` in one round trip, without a lock; False if the head is no longer `rows.before`."""
         ...
 
     def disk_usage(self, connection: Connection) -> DiskUsage:

@@ -1,6 +1,6 @@
 """PostgreSQL: many machines, row locks, COPY for bulk and one round trip for a few events.
 
-Each append notifies the store's channel when it commits, and a `Listener` reports these changes.
+Each append notifies the store's channel when it commits, and a `AppendListener` reports these changes.
 """
 
 import logging
@@ -20,7 +20,7 @@ from ganger.store import errors
 from ganger.store.change_feed import HEADS_SQL, Positions, wait_until_readable
 from ganger.store.databases.backend import DiskUsage
 from ganger.store.retention.stored_lines import compress_rows
-from ganger.store.rows import Rows, StreamRow
+from ganger.store.rows import RowsToWrite, StreamRow
 from ganger.store.tables import metadata
 
 CHANNEL: Final = "ganger_growth"
@@ -164,8 +164,8 @@ _COPIES = {
 }
 
 
-class Listener:
-    """Listens on `connection`, which no other code may use from here on."""
+class AppendListener:
+    """Receives append notifications by LISTEN on `connection`, which no other code may use."""
 
     def __init__(self, connection: psycopg.Connection) -> None:
         self._connection = connection
@@ -210,8 +210,6 @@ def _parse_notify_payload(payload: str) -> tuple[str, int]:
 
 
 class PostgreSQL:
-    """The PostgreSQL backend."""
-
     unlocked_limit = MIN_COPY_EVENTS - 1
     clock: str | None = "SELECT (extract(epoch FROM clock_timestamp()) * 1000000)::bigint"
 
@@ -233,8 +231,8 @@ class PostgreSQL:
         for engine in (self.engine, self._single):
             event.listen(engine, "connect", _check_encoding, insert=True)  # before SQLAlchemy's queries
             event.listen(engine, "connect", self._set_up_connection)
-            event.listen(engine, "checkout", _check_alive)
-        event.listen(self.engine, "begin", self._on_transaction_begin)
+            event.listen(engine, "checkout", _invalidate_pool_if_closed)
+        event.listen(self.engine, "begin", self._apply_settings_behind_pooler)
 
     def close(self) -> None:
         self.engine.dispose()
@@ -243,12 +241,12 @@ class PostgreSQL:
     def write_transaction(self) -> AbstractContextManager[Connection]:
         return self.writer.begin()
 
-    def listen_for_appends(self) -> Listener:
+    def listen_for_appends(self) -> AppendListener:
         # Not from a pool: its connections may be broken like the one that this one replaces.
         arguments, options = self.engine.dialect.create_connect_args(self.engine.url)
         connection = psycopg.connect(*arguments, **options, autocommit=True)
         self._set_up_connection(connection)
-        return Listener(connection)
+        return AppendListener(connection)
 
     def lock_stream(self, connection: Connection, name: str) -> StreamRow:
         row = _select_stream_for_update(connection, name)
@@ -262,7 +260,9 @@ class PostgreSQL:
             assert row is not None
         return row
 
-    def object_ids(self, connection: Connection, stream_id: int, subjects: Sequence[str]) -> dict[str, int]:
+    def object_ids_by_subject(
+        self, connection: Connection, stream_id: int, subjects: Sequence[str]
+    ) -> dict[str, int]:
         rows = connection.exec_driver_sql(
             "SELECT o.subject, o.id FROM unnest(%s::text[]) AS asked (subject)"
             " JOIN objects AS o ON o.stream_id = %s AND o.subject = asked.subject",
@@ -270,16 +270,16 @@ class PostgreSQL:
         )
         return {row.subject: row.id for row in rows}
 
-    def write(self, connection: Connection, rows: Rows) -> None:
+    def write_rows(self, connection: Connection, rows: RowsToWrite) -> None:
         if len(rows.events) < MIN_COPY_EVENTS:
             moved = _write_in_one_statement(connection, rows)
         else:
-            parameters = (*_move_head_parameters(rows), *_notify_parameters(rows))
+            parameters = (*_head_update_sql_parameters(rows), *_notify_sql_parameters(rows))
             moved = bool(connection.exec_driver_sql(_MOVE_AND_NOTIFY, parameters).all())
             _copy_rows(connection, rows)
         assert moved, "the head moved under its lock"
 
-    def write_unlocked(self, rows: Rows) -> bool:
+    def write_if_head_unchanged(self, rows: RowsToWrite) -> bool:
         with self._single.connect() as connection:
             return _write_in_one_statement(connection, rows)
 
@@ -313,7 +313,7 @@ class PostgreSQL:
     def _set_up_connection(
         self, connection: psycopg.Connection, record: ConnectionPoolEntry | None = None
     ) -> None:
-        """Set up a new connection.
+        """Apply ganger's session settings and advisory lock to a new connection, unless it is pooled.
 
         A pooler such as PgBouncer shares sessions among its clients, so nothing may stay in one: no prepared
         statement, setting or lock. It shows itself by a process id that is not the session's.
@@ -323,19 +323,19 @@ class PostgreSQL:
         if pooled:
             connection.prepare_threshold = None
         else:
-            connection.execute(_SET_CONFIG, self._set_config_parameters(local=False))
+            connection.execute(_SET_CONFIG, self._session_settings_sql_args(local=False))
             connection.execute(f"SELECT pg_try_advisory_lock_shared({SESSION_MARK})")
         connection.autocommit = autocommit
         if record is not None:
             record.info[_BEHIND_POOLER] = pooled
             connection.add_notify_handler(lambda _: None)  # or psycopg buffers those of a shared session
 
-    def _on_transaction_begin(self, connection: Connection) -> None:
+    def _apply_settings_behind_pooler(self, connection: Connection) -> None:
         if connection.info[_BEHIND_POOLER]:
-            connection.exec_driver_sql(_SET_CONFIG, self._set_config_parameters(local=True))
+            connection.exec_driver_sql(_SET_CONFIG, self._session_settings_sql_args(local=True))
             connection.exec_driver_sql(f"SELECT pg_try_advisory_xact_lock_shared({SESSION_MARK})")
 
-    def _set_config_parameters(self, *, local: bool) -> tuple[bool, list[str], list[str]]:
+    def _session_settings_sql_args(self, *, local: bool) -> tuple[bool, list[str], list[str]]:
         return local, list(self._settings), list(self._settings.values())
 
 
@@ -353,7 +353,7 @@ def _check_encoding(connection: psycopg.Connection, _record: object) -> None:
         )
 
 
-def _check_alive(connection: psycopg.Connection, _record: object, _proxy: object) -> None:
+def _invalidate_pool_if_closed(connection: psycopg.Connection, _record: object, _proxy: object) -> None:
     """Replace the connections of the pool if the server has closed this one since it was last used.
 
     An idle connection can be read only if the server has closed it.
@@ -371,10 +371,10 @@ def _select_stream_for_update(connection: Connection, name: str) -> StreamRow | 
     return None if row is None else StreamRow(*row)
 
 
-def _write_in_one_statement(connection: Connection, rows: Rows) -> bool:
+def _write_in_one_statement(connection: Connection, rows: RowsToWrite) -> bool:
     """Move the head and add everything in one statement; False, and nothing added, if the head has moved."""
     parameters = [
-        *_move_head_parameters(rows),
+        *_head_update_sql_parameters(rows),
         *_rows_to_columns(rows.objects, 3),
         *_rows_to_columns(compress_rows(rows.events), 6),
         *_rows_to_columns(rows.subjects, 3),
@@ -383,10 +383,10 @@ def _write_in_one_statement(connection: Connection, rows: Rows) -> bool:
     if rows.keys:  # rare, and a part without rows costs time, too
         statement = _WRITE_EVENTS + _WRITE_KEYS + _NOTIFY
         parameters += _rows_to_columns(rows.keys, 5)
-    return bool(connection.exec_driver_sql(statement, (*parameters, *_notify_parameters(rows))).all())
+    return bool(connection.exec_driver_sql(statement, (*parameters, *_notify_sql_parameters(rows))).all())
 
 
-def _move_head_parameters(rows: Rows) -> tuple[Any, ...]:
+def _head_update_sql_parameters(rows: RowsToWrite) -> tuple[Any, ...]:
     before, after = rows.before, rows.after
     return (
         *(after.position, after.hash, after.at_us, after.objects),
@@ -394,7 +394,7 @@ def _move_head_parameters(rows: Rows) -> tuple[Any, ...]:
     )
 
 
-def _notify_parameters(rows: Rows) -> tuple[str, str]:
+def _notify_sql_parameters(rows: RowsToWrite) -> tuple[str, str]:
     return CHANNEL, format_notify_payload(rows.stream, rows.after.position)
 
 
@@ -405,7 +405,7 @@ def _rows_to_columns(rows: Sequence[tuple[Any, ...]], width: int) -> list[list[A
     )
 
 
-def _copy_rows(connection: Connection, rows: Rows) -> None:
+def _copy_rows(connection: Connection, rows: RowsToWrite) -> None:
     driver = connection.connection.driver_connection
     assert isinstance(driver, psycopg.Connection)
     with driver.cursor() as cursor:

@@ -26,7 +26,7 @@ from ganger.store.errors import NotAStore, StoreLocked, StoreRemoved
 from ganger.store.fair_lock import FairLock
 from ganger.store.location import sqlite_path
 from ganger.store.retention.stored_lines import compress_rows
-from ganger.store.rows import Rows, StreamRow
+from ganger.store.rows import RowsToWrite, StreamRow
 
 LOCKED_MESSAGE: Final = "is locked by another process or connection: try again"
 """SQLite does not report who has the lock."""
@@ -136,7 +136,7 @@ def _write_queue_of(file: str) -> WriteQueue:
 
 
 class FilePoller:
-    """Polls on `connection`, which no other code may use from here on. `file` identifies its file."""
+    """Detects commits to an SQLite file by polling a dedicated `connection`. `file` returns its inode."""
 
     def __init__(self, connection: sqlite3.Connection, file: Callable[[], object] = lambda: None) -> None:
         self._file, self._opened = file, file()
@@ -163,8 +163,6 @@ class FilePoller:
 
 
 class SQLite:
-    """The SQLite backend."""
-
     unlocked_limit = 0  # there are no round trips to save
     clock: str | None = None
 
@@ -177,7 +175,7 @@ class SQLite:
         if self._path and durable:
             warn_once_of_network_disk(self._path.parent)
         unwritten = self._path if read_only else None
-        uri_options = {} if unwritten is None else _read_only_uri_options(unwritten)
+        uri_options = {} if unwritten is None else _uri_options_if_unwritable(unwritten)
         if unwritten and uri_options:
             url = url.set(database=unwritten.as_uri()).update_query_dict({"uri": "true", **uri_options})
         self.engine = create_engine(
@@ -187,7 +185,7 @@ class SQLite:
             pool_size=8,
             max_overflow=56,
         )
-        self.file = None if path is None else FileIdentity(self.engine, path)
+        self.file = None if path is None else ReplacedFileGuard(self.engine, path)
         self.reader = self.engine
         self.writer: Engine = self.engine.execution_options(**{_BEGIN: "BEGIN IMMEDIATE"})
         synchronous = "FULL" if durable else "OFF"
@@ -233,7 +231,9 @@ class SQLite:
             assert row is not None
         return row
 
-    def object_ids(self, connection: Connection, stream_id: int, subjects: Sequence[str]) -> dict[str, int]:
+    def object_ids_by_subject(
+        self, connection: Connection, stream_id: int, subjects: Sequence[str]
+    ) -> dict[str, int]:
         rows = connection.exec_driver_sql(
             "SELECT o.subject, o.id FROM json_each(?) AS asked"
             " CROSS JOIN objects AS o ON o.stream_id = ? AND o.subject = asked.value",
@@ -241,7 +241,7 @@ class SQLite:
         )
         return {row.subject: row.id for row in rows}
 
-    def write(self, connection: Connection, rows: Rows) -> None:
+    def write_rows(self, connection: Connection, rows: RowsToWrite) -> None:
         after = rows.after
         _bulk_insert(connection, "objects (stream_id, subject, id)", rows.objects)
         _bulk_insert(
@@ -254,7 +254,7 @@ class SQLite:
             (after.position, after.hash, after.at_us, after.objects, after.id),
         )
 
-    def write_unlocked(self, rows: Rows) -> bool:
+    def write_if_head_unchanged(self, rows: RowsToWrite) -> bool:
         raise NotImplementedError("SQLite appends under its lock")
 
     def disk_usage(self, connection: Connection) -> DiskUsage:
@@ -309,7 +309,7 @@ def is_write_protected(path: Path) -> bool:
     return not all(os.access(each, os.W_OK) and each.stat().st_mode & 0o222 for each in (file, file.parent))
 
 
-def _read_only_uri_options(path: Path) -> dict[str, str]:
+def _uri_options_if_unwritable(path: Path) -> dict[str, str]:
     """Return the URI parameters that read `path` if no file can be created beside it; otherwise none.
 
     A reader in WAL mode needs the -wal and -shm files. If there are no commits in a -wal file, `path` has all
@@ -378,7 +378,7 @@ def _select_stream_row(connection: Connection, name: str) -> StreamRow | None:
 # sqlite.org/howtocorrupt.html, "Unlinking or renaming a database file while in use".
 
 
-class FileIdentity:
+class ReplacedFileGuard:
     """Makes each transaction of `engine` use the file that is at `path` now."""
 
     def __init__(self, engine: Engine, path: Path) -> None:
@@ -391,7 +391,7 @@ class FileIdentity:
         event.listen(engine, "checkout", self._check_file_on_checkout)
 
     def current_inode(self) -> int | None:
-        """Return None if there is no file."""
+        """Return the inode of the database file; None if the file is gone."""
         return _inode(self._path)
 
     def _check_file_on_connect(self, _dialect: object, record: ConnectionPoolEntry, *_: object) -> None:

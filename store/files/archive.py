@@ -16,7 +16,7 @@ import msgspec
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import canonical_json, decode_line
 from ganger.domain.log.hash_chain import GENESIS, chained_hash
-from ganger.store.beginnings import Beginning, Start, parse_state_line
+from ganger.store.beginnings import LogStart, LogStartWithEvents, parse_state_line
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, LogHead, StoredEvent
 from ganger.store.errors import BadArchive, StoreError
 from ganger.store.log import EventLog
@@ -39,7 +39,7 @@ _EVENT_OFFSET: Final = len(_PREFIX) + 64 + len(_EVENT_KEY)
 
 
 class ArchiveHeader(msgspec.Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
-    """The first line. Hashes are hexadecimal; `chain_hash` is the one before the first event.
+    """The first line of an exported log. Hashes are hexadecimal; `chain_hash` precedes the first event.
 
     A file without events has `last_position = first_position - 1` and `head_hash = chain_hash`. With
     `start_lines`, the log begins at a State; the last of these lines has `start_hash`. `redacted` events
@@ -68,20 +68,19 @@ EventWithSubjects = tuple[StoredEvent, tuple[str, ...]]
 
 @dataclass(frozen=True)
 class Archive:
-    """A file that is being read. Each line is checked as it is read, which may raise BadArchive.
+    """An exported log that is read lazily. Each line is checked when read, which may raise BadArchive.
 
     `start` is None for a log that begins with position 1. A window has `carried` events from before its
     start; `contents` are the events after it, and skip those of `carried` that were not read.
     """
 
     header: ArchiveHeader
-    start: Start | None
+    start: LogStart | None
     carried: Iterator[EventWithSubjects]
     contents: Iterator[EventWithSubjects]
 
     @property
     def events(self) -> Iterator[StoredEvent]:
-        """The events after the start."""
         return (event for event, _ in self.contents)
 
 
@@ -89,7 +88,7 @@ def export_log(
     log: EventLog,
     out: BinaryIO,
     *,
-    beginning: Beginning | None = None,
+    beginning: LogStartWithEvents | None = None,
     until: int | None = None,
     progress: Progress | None = None,
 ) -> LogHead:
@@ -98,22 +97,22 @@ def export_log(
     Raises StoreError if `until` is after the head or before the beginning, and CorruptLog where the chain is
     broken.
     """
-    last, lines = exported_lines(log, beginning=beginning, until=until, progress=progress)
+    last, lines = head_and_export_lines(log, beginning=beginning, until=until, progress=progress)
     out.writelines(lines)
     return last
 
 
-def exported_lines(
+def head_and_export_lines(
     log: EventLog,
     *,
-    beginning: Beginning | None = None,
+    beginning: LogStartWithEvents | None = None,
     until: int | None = None,
     progress: Progress | None = None,
 ) -> tuple[LogHead, Iterator[bytes]]:
     """Return the last event's head, and a lazy iterator of the lines that `export_log` writes."""
-    start = log.beginning() if beginning is None else beginning
+    start = log.read_start_with_events() if beginning is None else beginning
     first = EMPTY_HEAD if start is None else start.head
-    last = log.head() if until is None else _head_at(log, until, first)
+    last = log.head() if until is None else _log_head_at_position(log, until, first)
     if last.position < first.position:
         raise StoreError(
             f"cannot export positions {first.position + 1} to {last.position}: the first is after the last"
@@ -133,9 +132,8 @@ def exported_lines(
 
 
 def format_header_line(
-    stream: str, start: Beginning | None, last: LogHead, *, redacted: bool = False
+    stream: str, start: LogStartWithEvents | None, last: LogHead, *, redacted: bool = False
 ) -> bytes:
-    """The first line of a file that begins at `start` and ends with `last`."""
     first = EMPTY_HEAD if start is None else start.head
     header = ArchiveHeader(
         chain_hash=first.hash.hex(),
@@ -152,14 +150,14 @@ def format_header_line(
     return canonical_json(header) + b"\n"
 
 
-def format_start_lines(start: Beginning | None) -> Iterator[bytes]:
+def format_start_lines(start: LogStartWithEvents | None) -> Iterator[bytes]:
     if start is not None:
         for line, digest in start.lines_with_hashes():
-            yield _format_line(digest, _START_KEY, line)
+            yield _format_hashed_line(digest, _START_KEY, line)
 
 
 def format_event_line(digest: bytes, line: bytes) -> bytes:
-    return _format_line(digest, _EVENT_KEY, line)
+    return _format_hashed_line(digest, _EVENT_KEY, line)
 
 
 def may_be_archive(first_line: bytes) -> bool:
@@ -176,16 +174,16 @@ def read_archive(source: Iterable[bytes]) -> Archive:
     if not header.start_lines:
         begin = LogHead(0, bytes.fromhex(header.chain_hash), 0)
         return Archive(header, None, iter(()), _parse_events(header, begin, iter(()), lines))
-    start = _parse_start(header, lines)
+    start = _parse_start_state(header, lines)
     carried = _parse_carried_events(header, start, lines)
     return Archive(header, start, carried, _parse_events(header, start.head, carried, lines))
 
 
-def _format_line(digest: bytes, middle: bytes, line: bytes) -> bytes:
+def _format_hashed_line(digest: bytes, middle: bytes, line: bytes) -> bytes:
     return b"%b%b%b%b}\n" % (_PREFIX, digest.hex().encode(), middle, line)
 
 
-def _head_at(log: EventLog, position: int, first: LogHead) -> LogHead:
+def _log_head_at_position(log: EventLog, position: int, first: LogHead) -> LogHead:
     if position == first.position:
         return first
     event = log.get(position)
@@ -196,10 +194,10 @@ def _head_at(log: EventLog, position: int, first: LogHead) -> LogHead:
     return LogHead(position, event.hash, event.at)
 
 
-def _parse_start(header: ArchiveHeader, lines: Iterator[tuple[int, bytes]]) -> Start:
-    """The state at which a window begins, from the second line. Raises BadArchive."""
+def _parse_start_state(header: ArchiveHeader, lines: Iterator[tuple[int, bytes]]) -> LogStart:
+    """Parse the file's second line: the State at which a partial log starts. Raises BadArchive."""
     number, raw = next(lines, (2, b""))
-    line = _parse_start_line(header, raw, number, GENESIS)
+    line = _verify_start_line(header, raw, number, GENESIS)
     try:
         state = parse_state_line(line)
     except CorruptLog as error:
@@ -209,17 +207,17 @@ def _parse_start(header: ArchiveHeader, lines: Iterator[tuple[int, bytes]]) -> S
             f"the state has position {state.position}, the first event has position {header.first_position}",
             line=number,
         )
-    return Start(LogHead(state.position, bytes.fromhex(header.chain_hash), state.at), line)
+    return LogStart(LogHead(state.position, bytes.fromhex(header.chain_hash), state.at), line)
 
 
 def _parse_carried_events(
-    header: ArchiveHeader, start: Start, lines: Iterator[tuple[int, bytes]]
+    header: ArchiveHeader, start: LogStart, lines: Iterator[tuple[int, bytes]]
 ) -> Iterator[EventWithSubjects]:
-    """Yield the carried events. Their hashes are those of the beginning's own chain."""
+    """Yield the older events to which the start State refers, verifying their separate hash chain."""
     digest, position = chained_hash(GENESIS, start.line), 0
     for number in range(3, header.start_lines + 2):
         _, raw = next(lines, (number, b""))
-        line = _parse_start_line(header, raw, number, digest)
+        line = _verify_start_line(header, raw, number, digest)
         digest = chained_hash(digest, line)
         try:
             envelope = decode_line(line)
@@ -233,8 +231,8 @@ def _parse_carried_events(
         raise BadArchive("the hash in the header differs from the hash of the last start line", line=1)
 
 
-def _parse_start_line(header: ArchiveHeader, raw: bytes, number: int, before: bytes) -> bytes:
-    """The canonical line in `raw`, a start line that follows the hash `before`."""
+def _verify_start_line(header: ArchiveHeader, raw: bytes, number: int, before: bytes) -> bytes:
+    """Check that the start line `raw` follows the hash `before`, and return its payload."""
     if not raw:
         raise BadArchive(f"the file is cut off: it should have {header.start_lines} start lines", line=number)
     line, digest = _split_line_and_hash(raw, _START_KEY, number, None)

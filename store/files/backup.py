@@ -25,7 +25,7 @@ from sqlalchemy import Connection, func, insert, select, update
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import canonical_json
-from ganger.store.beginning_rows import Origin, read_fork_origin
+from ganger.store.beginning_rows import ForkOrigin, read_fork_origin
 from ganger.store.catalog import stream_names
 from ganger.store.chain import LogHead
 from ganger.store.engine import Store
@@ -33,10 +33,10 @@ from ganger.store.errors import BadArchive, BadBackup, StoreNotEmpty
 from ganger.store.files.archive import FORMAT as LOG_FORMAT
 from ganger.store.files.archive import Archive, FormatHeader, export_log, parse_header, read_archive
 from ganger.store.files.compression import open_decompressed, read_lines
-from ganger.store.files.importing import CHUNK, import_archive
+from ganger.store.files.importing import CHUNK, import_in_transaction
 from ganger.store.log import EventLog
 from ganger.store.tables import idempotency, recorder_pages, streams
-from ganger.store.verify import check_beginning
+from ganger.store.verify import verify_log_start
 
 FORMAT: Final = "ganger-backup"
 VERSION: Final = 1
@@ -65,7 +65,7 @@ class BackedUpCluster(NamedTuple):
 
 
 class _Header(msgspec.Struct, frozen=True, kw_only=True):
-    """The first line; `events` is the sum of the newest positions."""
+    """The first line of a backup; `events` is the sum of the clusters' newest positions."""
 
     clusters: int
     events: int
@@ -74,7 +74,7 @@ class _Header(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class _RecorderPage(msgspec.Struct, frozen=True, kw_only=True):
-    """A page of `store.recorder_pages`."""
+    """A part of the saved state from which a recorder resumes."""
 
     at: int
     body: bytes
@@ -91,11 +91,11 @@ class _ClusterHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
     epoch: int
     keys: int
     name: str
-    origin: Origin | None
+    origin: ForkOrigin | None
     recorder: list[_RecorderPage] = []
 
 
-class _Key(msgspec.Struct, frozen=True, kw_only=True):
+class _IdempotencyKeyLine(msgspec.Struct, frozen=True, kw_only=True):
     """An idempotency key, and the batch that was appended with it."""
 
     digest: bytes
@@ -104,17 +104,19 @@ class _Key(msgspec.Struct, frozen=True, kw_only=True):
     last: int
 
 
-class _End(msgspec.Struct, frozen=True, kw_only=True):
+class _ChecksumLine(msgspec.Struct, frozen=True, kw_only=True):
     """The last line: the SHA-256 of everything before it."""
 
     sha256: str
 
 
 _NO_BACKUP: Final = "this is not a backup of ganger, or its beginning is missing"
-_ClusterHandler = Callable[[_ClusterHeader, Archive, Iterator[_Key], PositionCallback | None], None]
+_ClusterHandler = Callable[
+    [_ClusterHeader, Archive, Iterator[_IdempotencyKeyLine], PositionCallback | None], None
+]
 
 
-class _Stream(NamedTuple):
+class _StreamHead(NamedTuple):
     """A stream at the moment of the backup."""
 
     id: int
@@ -126,14 +128,14 @@ class _Stream(NamedTuple):
 
 def write_backup(store: Store, out: BinaryIO, *, progress: Progress | None = None) -> list[BackedUpCluster]:
     """Write all clusters of `store` to `out` as they are now. Raises CorruptLog if a log is damaged."""
-    with store.frozen_view() as now:
+    with store.consistent_view() as now:
         return _write_clusters(now, out, progress)
 
 
 def _write_clusters(store: Store, out: BinaryIO, progress: Progress | None) -> list[BackedUpCluster]:
-    with store.reading() as connection:
+    with store.read_transaction() as connection:
         clusters = [
-            (stream, _read_cluster_header(connection, stream)) for stream in _read_streams(connection)
+            (stream, _read_cluster_header(connection, stream)) for stream in _read_stream_heads(connection)
         ]
     total = sum(stream.position for stream, _ in clusters)
     hashed = _HashingWriter(out)
@@ -145,12 +147,14 @@ def _write_clusters(store: Store, out: BinaryIO, progress: Progress | None) -> l
         saved.append(
             BackedUpCluster(
                 stream.name,
-                _write_log(store, hashed, stream, _cluster_progress_callback(done, total, progress)),
+                _export_verified_log(
+                    store, hashed, stream, _cluster_progress_callback(done, total, progress)
+                ),
             )
         )
         hashed.writelines(map(_encode_line, _read_idempotency_keys(store, stream)))
         done += stream.position
-    out.write(_encode_line(_End(sha256=hashed.hexdigest())))
+    out.write(_encode_line(_ChecksumLine(sha256=hashed.hexdigest())))
     return saved
 
 
@@ -158,7 +162,10 @@ def check_backup(file: BinaryIO, *, progress: Progress | None = None) -> None:
     """Read a whole backup. Raises BadBackup if it is not a backup, is cut off or was changed."""
 
     def verify_cluster(
-        cluster: _ClusterHeader, archive: Archive, keys: Iterator[_Key], on_position: PositionCallback | None
+        cluster: _ClusterHeader,
+        archive: Archive,
+        keys: Iterator[_IdempotencyKeyLine],
+        on_position: PositionCallback | None,
     ) -> None:
         for event in archive.events:
             if on_position is not None and event.position % CHUNK == 0:
@@ -176,15 +183,15 @@ def restore_backup(
     Raises StoreNotEmpty, and BadBackup as `check_backup` does; then nothing is restored.
     """
     saved: list[BackedUpCluster] = []
-    with store.writing() as connection:
+    with store.write_transaction() as connection:
 
         def restore_cluster(
             cluster: _ClusterHeader,
             archive: Archive,
-            keys: Iterator[_Key],
+            keys: Iterator[_IdempotencyKeyLine],
             on_position: PositionCallback | None,
         ) -> None:
-            row = import_archive(
+            row = import_in_transaction(
                 store, connection, cluster.name, archive, origin=cluster.origin, progress=on_position
             )
             _write_idempotency_keys(connection, row.id, keys)
@@ -201,7 +208,6 @@ def restore_backup(
 
 
 def require_empty_store(store: Store) -> None:
-    """Raise StoreNotEmpty if `store` has a cluster."""
     names = stream_names(store)
     if names:
         raise StoreNotEmpty(
@@ -238,14 +244,14 @@ class _HashingWriter:
         return self._hash.hexdigest()
 
 
-def _read_streams(connection: Connection) -> list[_Stream]:
+def _read_stream_heads(connection: Connection) -> list[_StreamHead]:
     query = select(
         streams.c.id, streams.c.name, streams.c.position, streams.c.hash, streams.c.lease_epoch
     ).where(streams.c.position > 0)
-    return [_Stream._make(row) for row in connection.execute(query.order_by(streams.c.name))]
+    return [_StreamHead._make(row) for row in connection.execute(query.order_by(streams.c.name))]
 
 
-def _read_cluster_header(connection: Connection, stream: _Stream) -> _ClusterHeader:
+def _read_cluster_header(connection: Connection, stream: _StreamHead) -> _ClusterHeader:
     keys = select(func.count()).where(idempotency.c.stream_id == stream.id)
     pages = select(recorder_pages).where(recorder_pages.c.stream_id == stream.id).order_by("number")
     return _ClusterHeader(
@@ -259,12 +265,12 @@ def _read_cluster_header(connection: Connection, stream: _Stream) -> _ClusterHea
     )
 
 
-def _write_log(
-    store: Store, out: _HashingWriter, stream: _Stream, progress: Callable[[int], None] | None
+def _export_verified_log(
+    store: Store, out: _HashingWriter, stream: _StreamHead, progress: Callable[[int], None] | None
 ) -> LogHead:
     log = EventLog(store, stream.name)
     try:
-        check_beginning(log)
+        verify_log_start(log)
         head = export_log(log, cast(BinaryIO, out), until=stream.position, progress=progress)
         if head.hash != stream.hash:
             raise CorruptLog(
@@ -275,7 +281,7 @@ def _write_log(
     return head
 
 
-def _read_idempotency_keys(store: Store, stream: _Stream) -> Iterator[_Key]:
+def _read_idempotency_keys(store: Store, stream: _StreamHead) -> Iterator[_IdempotencyKeyLine]:
     """The idempotency keys that existed at the moment of the backup, page by page."""
     page = (
         select(idempotency.c.key, idempotency.c.first, idempotency.c.last, idempotency.c.digest)
@@ -285,12 +291,12 @@ def _read_idempotency_keys(store: Store, stream: _Stream) -> Iterator[_Key]:
     )
     rest = page
     while True:
-        with store.reading() as connection:
+        with store.read_transaction() as connection:
             rows = connection.execute(rest).all()
         if not rows:
             return
         for row in rows:
-            yield _Key(digest=row.digest, first=row.first, key=row.key, last=row.last)
+            yield _IdempotencyKeyLine(digest=row.digest, first=row.first, key=row.key, last=row.last)
         rest = page.where(idempotency.c.key > rows[-1].key)
 
 
@@ -328,7 +334,7 @@ class _BackupReader:
     def verify_final_hash(self) -> None:
         """Read the last line. Raises BadBackup if its hash is not that of the lines before it."""
         digest = self._hash.hexdigest()
-        if self.decode_next_line(_End).sha256 != digest:
+        if self.decode_next_line(_ChecksumLine).sha256 != digest:
             raise BadBackup("this backup was changed: its hash differs from the one in its last line")
 
 
@@ -343,7 +349,7 @@ def _for_each_cluster(file: BinaryIO, handle: _ClusterHandler, progress: Progres
             first = next(lines)
             log = parse_header(first)
             archive = read_archive(chain([first], islice(lines, log.line_count)))
-            keys = (lines.decode_next_line(_Key) for _ in range(cluster.keys))
+            keys = (lines.decode_next_line(_IdempotencyKeyLine) for _ in range(cluster.keys))
             handle(cluster, archive, keys, _cluster_progress_callback(done, header.events, progress))
             done += log.last_position
         lines.verify_final_hash()
@@ -377,7 +383,9 @@ def _write_recorder_pages(connection: Connection, stream_id: int, pages: list[_R
         connection.execute(insert(recorder_pages).values(stream_id=stream_id, epoch=0), rows)
 
 
-def _write_idempotency_keys(connection: Connection, stream_id: int, keys: Iterator[_Key]) -> None:
+def _write_idempotency_keys(
+    connection: Connection, stream_id: int, keys: Iterator[_IdempotencyKeyLine]
+) -> None:
     while page := list(islice(keys, CHUNK)):
         rows = [{"stream_id": stream_id, **msgspec.structs.asdict(key)} for key in page]
         connection.execute(insert(idempotency), rows)

@@ -24,9 +24,7 @@ MAX_EXPANSION: Final = 1_000
 """How many times larger than a compressed file its content may be. For logs it is 5 to 100 times."""
 
 MAX_DUMP_EXPANSION: Final = 200
-"""The same for a dump in gzip, beyond `MAX_FILE_BYTES`. gzip looks back only 32 KiB, so even Pods that are
-nearly
-equal shrink just 50 times. With zstd they shrink over 300 times."""
+"""The expansion limit for a gzip dump beyond `MAX_FILE_BYTES`. Pods shrink 50 times (zstd: over 300)."""
 
 MIN_COUNTED_BYTES: Final = 64 << 10
 """The size in bytes that a smaller file counts as."""
@@ -75,7 +73,7 @@ def open_decompressed(
 
 
 def as_utf8_stream(file: BinaryIO) -> BinaryIO:
-    """The rest of `file` as `as_utf8` converts it, piece by piece. Closing the result closes `file`.
+    """Wrap `file` to convert its content to UTF-8 while it is read. Closing the result closes `file`.
 
     The result has `peek`. It cannot seek, unless `file` can and needs no conversion.
     """
@@ -93,7 +91,7 @@ def read_lines(file: BinaryIO, *, most: int = MAX_LINE_BYTES) -> Iterator[bytes]
 
 
 def read_universal_lines(file: BinaryIO, *, most: int = MAX_LINE_BYTES) -> Iterator[bytes]:
-    """As `read_lines`, but CR and CRLF end a line, too, and become LF. Closes `file`."""
+    """Yield the lines of `file`, with CR and CRLF changed to LF, then close it. Raises BadArchive."""
     with io.TextIOWrapper(file, encoding="latin-1") as text:  # this encoding preserves each byte
         lines = iter(partial(text.readline, most + 1), "")
         yield from _limit_line_length((line.encode("latin-1") for line in lines), most)
@@ -117,8 +115,6 @@ def read_whole_file(file: BinaryIO, source: str, *, most: int = MAX_FILE_BYTES) 
 
 
 class _Readable(Protocol):
-    """A reader of decompressed bytes."""
-
     def readinto(self, buffer: bytearray | memoryview, /) -> int:
         """Read into `buffer`, and return the number of bytes read."""
 
@@ -176,8 +172,6 @@ class _DecompressingReader(io.RawIOBase):
 
 
 class _Utf8Reader(io.RawIOBase):
-    """Converts the content of `file` to UTF-8."""
-
     def __init__(self, file: BinaryIO) -> None:
         self._file = file
         self._pieces = _utf8_chunks(file)
@@ -211,8 +205,6 @@ def _utf8_chunks(file: BinaryIO) -> Iterator[bytes]:
 
 
 class _CountingReader:
-    """Counts the bytes that are read from a file."""
-
     def __init__(self, file: BinaryIO) -> None:
         self.file = file
         self.bytes = 0

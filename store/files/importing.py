@@ -7,7 +7,7 @@ from typing import Final
 from sqlalchemy import Connection
 
 from ganger.store.append import PendingRows
-from ganger.store.beginning_rows import Origin, write_fork_origin, write_start
+from ganger.store.beginning_rows import ForkOrigin, write_fork_origin, write_log_start
 from ganger.store.chain import LogHead
 from ganger.store.engine import Store
 from ganger.store.errors import StreamNotEmpty
@@ -27,7 +27,7 @@ def import_log(
     stream: str,
     source: Iterable[bytes],
     *,
-    origin: Origin | None = None,
+    origin: ForkOrigin | None = None,
     progress: Progress | None = None,
 ) -> LogHead:
     """Import an archive into `stream`, which must be empty, in one transaction; return its head.
@@ -38,19 +38,19 @@ def import_log(
     imported.
     """
     archive = read_archive(source)
-    with store.writing() as connection:
-        row = import_archive(store, connection, stream, archive, origin=origin, progress=progress)
+    with store.write_transaction() as connection:
+        row = import_in_transaction(store, connection, stream, archive, origin=origin, progress=progress)
     store.change_feed.announce_append(stream, row.position)
     return LogHead(row.position, row.hash, row.at_us)
 
 
-def import_archive(
+def import_in_transaction(
     store: Store,
     connection: Connection,
     stream: str,
     archive: Archive,
     *,
-    origin: Origin | None = None,
+    origin: ForkOrigin | None = None,
     progress: Progress | None = None,
 ) -> StreamRow:
     """Import an open archive as `import_log` does, in the caller's transaction; return the stream's row."""
@@ -61,18 +61,18 @@ def import_archive(
         write_fork_origin(connection, row.id, origin)
     writing = _EventImporter(store, connection, stream, row)
     if archive.start is not None:
-        write_start(connection, row.id, archive.start, bytes.fromhex(archive.header.start_hash))
-        for chunk in _chunks(archive.carried):
+        write_log_start(connection, row.id, archive.start, bytes.fromhex(archive.header.start_hash))
+        for chunk in _split_into_chunks(archive.carried):
             writing.write(chunk)
         writing.write((), begin=archive.start.head)
-    for chunk in _chunks(archive.contents):
+    for chunk in _split_into_chunks(archive.contents):
         writing.write(chunk)
         if progress is not None:
             progress(writing.row.position)
     return writing.row
 
 
-def _chunks(contents: Iterator[EventWithSubjects]) -> Iterator[list[EventWithSubjects]]:
+def _split_into_chunks(contents: Iterator[EventWithSubjects]) -> Iterator[list[EventWithSubjects]]:
     return iter(lambda: list(islice(contents, CHUNK)), [])
 
 
@@ -93,8 +93,8 @@ class _EventImporter:
         for event, subjects in contents:
             pending.add_stored_event(event, subjects)
         if begin is not None:
-            pending.start_after(begin)
-        self._backend.write(self._connection, pending.rows())
+            pending.move_head_to(begin)
+        self._backend.write_rows(self._connection, pending.to_rows())
         self.row = pending.head
         self._known.update(pending.new_ids)
 
@@ -105,4 +105,4 @@ class _EventImporter:
         if len(self._known) < self.row.objects:
             named = {subject for _, subjects in contents for subject in subjects}
             unknown = sorted(named - self._known.keys())
-            self._known |= self._backend.object_ids(self._connection, self.row.id, unknown)
+            self._known |= self._backend.object_ids_by_subject(self._connection, self.row.id, unknown)

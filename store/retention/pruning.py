@@ -14,8 +14,8 @@ from sqlalchemy import Column, Connection, bindparam, delete, exists, func, sele
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.hash_chain import GENESIS, chained_hash
-from ganger.store.beginning_rows import read_checksums, write_start
-from ganger.store.beginnings import Start, checksum_of
+from ganger.store.beginning_rows import read_carried_event_checksums, write_log_start
+from ganger.store.beginnings import LogStart, event_checksum
 from ganger.store.brief_lock import lock_stream_briefly
 from ganger.store.errors import StoreLocked
 from ganger.store.log import PAGE, EventLog
@@ -42,17 +42,17 @@ OLD_SPACING: Final = 20_000
 """Of older snapshots, one stays for so many events. Folding them takes less than a second."""
 
 
-def move_log_start(log: EventLog, start: Start, carried: Sequence[int], *, expected: int) -> None:
+def move_log_start(log: EventLog, start: LogStart, carried: Sequence[int], *, expected: int) -> None:
     """Let `log` begin at `start`, with the older events at the sorted positions `carried`.
 
     Raises StoreLocked, and changes nothing, if it no longer begins after position `expected`.
     """
     start_hash, checksums = chained_hash(GENESIS, start.line), {}
     for first in range(0, len(carried), PAGE):
-        for event in log.read_positions(carried[first : first + PAGE]):
+        for event in log.events_at_positions(carried[first : first + PAGE]):
             start_hash = chained_hash(start_hash, event.line)
-            checksums[event.position] = checksum_of(event)
-    with log.store.writing() as connection:
+            checksums[event.position] = event_checksum(event)
+    with log.store.write_transaction() as connection:
         stream_id = log.store.backend.lock_stream(connection, log.stream).id
         own = beginnings.c.stream_id == stream_id
         if (connection.scalar(select(beginnings.c.position).where(own)) or 0) != expected:
@@ -60,25 +60,25 @@ def move_log_start(log: EventLog, start: Start, carried: Sequence[int], *, expec
         if len(checksums) < len(carried):
             raise CorruptLog("the event is missing", position=min(set(carried) - set(checksums)))
         connection.execute(delete(beginnings).where(own))
-        write_start(connection, stream_id, start, start_hash, checksums)
+        write_log_start(connection, stream_id, start, start_hash, checksums)
         connection.execute(delete(report_checkpoints).where(report_checkpoints.c.stream_id == stream_id))
 
 
 def delete_pruned_rows(log: EventLog, progress: Progress | None = None) -> None:
     """Delete the rows that `log` does not need since it was cut, and most of its old snapshots."""
-    with log.frozen_view() as now, now.store.reading() as connection:
+    with log.consistent_view() as now, now.store.read_transaction() as connection:
         stream_id = connection.scalar(select(streams.c.id).where(streams.c.name == log.stream)) or 0
-        begins, carried = now.begins_after(), read_checksums(connection, log.stream)
+        begins, carried = now.position_before_start(), read_carried_event_checksums(connection, log.stream)
     rows = _OldRows(log, stream_id, begins)
     if carried is not None:
-        rows.delete_all(idempotency.c.key, position=idempotency.c.last)
-        rows.delete_all(samples.c.position, position=samples.c.position)
+        rows.delete_old_rows_of_table(idempotency.c.key, position=idempotency.c.last)
+        rows.delete_old_rows_of_table(samples.c.position, position=samples.c.position)
         delete_unused_job_rows(log)
         for page in rows.event_position_pages():
             rows.delete_events([position for position in page if position not in carried])
             if progress is not None:
                 progress(page[-1])
-    rows.thin_snapshots()
+    rows.delete_surplus_snapshots()
 
 
 def count_events_up_to(log: EventLog, position: int) -> int:
@@ -87,7 +87,7 @@ def count_events_up_to(log: EventLog, position: int) -> int:
         .join_from(streams, events, events.c.stream_id == streams.c.id)
         .where(streams.c.name == log.stream, events.c.position <= position)
     )
-    with log.store.reading() as connection:
+    with log.store.read_transaction() as connection:
         return connection.execute(query).scalar_one()
 
 
@@ -102,7 +102,7 @@ class _OldRows:
     def event_position_pages(self) -> Iterator[Sequence[int]]:
         return self._key_pages(events.c.position, events.c.position)
 
-    def delete_all(self, key: Column[Key], *, position: Column[int]) -> None:
+    def delete_old_rows_of_table(self, key: Column[Key], *, position: Column[int]) -> None:
         """Delete the old rows of the table that has these two columns."""
         for page in self._key_pages(key, position):
             with lock_stream_briefly(self._log) as connection:
@@ -114,14 +114,14 @@ class _OldRows:
             return
         entries = [
             (subject, event.position)
-            for event in self._log.read_positions(positions)
+            for event in self._log.events_at_positions(positions)
             for subject in decode_line(event.line).subjects
         ]
         named = sorted({subject for subject, _ in entries})
         entry = delete(subjects).where(*(column == bindparam(column.name) for column in subjects.c))
         with lock_stream_briefly(self._log) as connection:
             self._delete_by_keys(connection, events.c.position, positions)
-            ids = self._log.store.backend.object_ids(connection, self._id, named)
+            ids = self._log.store.backend.object_ids_by_subject(connection, self._id, named)
             keys = [
                 {"stream_id": self._id, "object_id": ids[subject], "position": position}
                 for subject, position in entries
@@ -132,13 +132,13 @@ class _OldRows:
             for first in range(0, len(named), PAGE):
                 self._delete_unused_objects(connection, named[first : first + PAGE])
 
-    def thin_snapshots(self) -> None:
+    def delete_surplus_snapshots(self) -> None:
         """Delete the snapshots up to the beginning, and the old ones that are close to each other."""
         old = max(self._begins, self._log.head().position - RECENT_EVENTS)
         query = select(snapshots.c.position).where(
             snapshots.c.stream_id == self._id, snapshots.c.position <= old
         )
-        with self._log.store.reading() as connection:
+        with self._log.store.read_transaction() as connection:
             positions = sorted(connection.scalars(query), reverse=True)
         first_of_span = {each // OLD_SPACING: each for each in positions if each > self._begins}
         for position in set(positions) - set(first_of_span.values()):
@@ -159,7 +159,7 @@ class _OldRows:
         own = key.table.c.stream_id == self._id
         rest = first = select(key).where(own, position <= self._begins).order_by(key).limit(PAGE)
         while True:
-            with self._log.store.reading() as connection:
+            with self._log.store.read_transaction() as connection:
                 page = connection.scalars(rest).all()
             if not page:
                 return

@@ -8,7 +8,7 @@ from ganger.store.tables import events, metadata, streams
 
 
 class RowsSize(msgspec.Struct, frozen=True):
-    """Rows of a table or of a type of event. `bytes` counts their texts and binary values as stored."""
+    """The row count of a table or event type, and the stored bytes of its texts and binary values."""
 
     name: str
     rows: int
@@ -16,7 +16,7 @@ class RowsSize(msgspec.Struct, frozen=True):
 
 
 class ClusterSize(msgspec.Struct, frozen=True, rename="camel"):
-    """The rows of a cluster, the largest first."""
+    """A cluster's row counts and bytes by table and by event type, the largest first."""
 
     name: str
     tables: list[RowsSize]
@@ -33,9 +33,9 @@ class StoreSize(msgspec.Struct, frozen=True, rename="camel"):
 
 
 def measure_store_size(store: Store) -> StoreSize:
-    """Read all rows of `store`, and return their sizes."""
+    """Return the size on disk and the sizes of each cluster's rows. Reads all rows."""
     query = select(streams.c.id, streams.c.name).where(streams.c.position > 0).order_by(streams.c.name)
-    with store.reading() as connection:
+    with store.read_transaction() as connection:
         disk = store.backend.disk_usage(connection)
         clusters = [_cluster_size(connection, *stream) for stream in connection.execute(query).all()]
     tables = dict(sorted(disk.tables.items(), key=lambda table: (-table[1], table[0])))
@@ -48,11 +48,11 @@ def _cluster_size(connection: Connection, stream_id: int, name: str) -> ClusterS
     for table in metadata.sorted_tables:
         if "stream_id" in table.c and table is not events:
             tables += _table_row_sizes(connection, table, stream_id)
-    return ClusterSize(name, sorted(tables, key=_largest_first), sorted(types, key=_largest_first))
+    return ClusterSize(name, sorted(tables, key=_size_sort_key), sorted(types, key=_size_sort_key))
 
 
 def _table_row_sizes(connection: Connection, table: Table, stream_id: int) -> list[RowsSize]:
-    """The rows of a stream in `table`, if there are any; those of events by type."""
+    """Return the count and bytes of a stream's rows in `table`; for events, one entry per type."""
     lengths = [func.sum(func.length(column)) for column in table.c if not isinstance(column.type, Integer)]
     label = events.c.type if table is events else literal(table.name)
     query = select(label.label("name"), func.count(), *lengths).where(table.c.stream_id == stream_id)
@@ -60,5 +60,5 @@ def _table_row_sizes(connection: Connection, table: Table, stream_id: int) -> li
     return [RowsSize(name, rows, sum(filter(None, sizes))) for name, rows, *sizes in found if rows]
 
 
-def _largest_first(size: RowsSize) -> tuple[int, str]:
+def _size_sort_key(size: RowsSize) -> tuple[int, str]:
     return -size.bytes, size.name

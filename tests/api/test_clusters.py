@@ -45,7 +45,7 @@ def test_server_without_workers_opens_clusters_lazily_and_binds_nothing(store: S
 
 
 def test_a_cluster_that_is_damaged_does_not_stop_the_others(store: Store) -> None:
-    with store.writing() as connection:
+    with store.write_transaction() as connection:
         first = connection.execute(tables.streams.select().where(tables.streams.c.name == "east")).one()
         connection.execute(
             update(tables.events).where(tables.events.c.stream_id == first.id).values(line=b"{}")

@@ -8,7 +8,7 @@ import pytest
 from starlette.responses import StreamingResponse
 from starlette.types import Message
 
-from ganger.api.compression import MIN_GZIP_BYTES, Compression, accepts_gzip
+from ganger.api.compression import MIN_GZIP_BYTES, GzipMiddleware, accepts_gzip
 from support.objects.build import node
 from support.running.api_world import NODES, PODS, Api
 
@@ -63,7 +63,7 @@ async def _parts(media_type: str) -> list[Message]:
 
     answer = StreamingResponse(iter([b"first", b"second"]), media_type=media_type)
     scope = {"type": "http", "headers": [(b"accept-encoding", b"gzip")]}
-    await Compression(answer)(scope, receive, send)
+    await GzipMiddleware(answer)(scope, receive, send)
     return sent
 
 

@@ -9,7 +9,12 @@ import pytest
 import uvicorn
 from uvicorn.server import ServerState
 
-from ganger.api.idle_connections import MIN_BODY_BYTES, REQUEST_TIMEOUT_S, Connection, IdleConnections
+from ganger.api.idle_connections import (
+    MIN_BODY_BYTES,
+    REQUEST_TIMEOUT_S,
+    IdleConnections,
+    TimeLimitedConnection,
+)
 
 HEAD = b"GET / HTTP/1.1\r\nHost: localhost\r\n"
 BODY = b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 99999\r\n\r\n"
@@ -52,9 +57,9 @@ class Clients:
             self._app, interface="asgi3", lifespan="off", log_config=None, ws="none"
         )
 
-    def connect(self) -> tuple[Connection, FakeTransport]:
+    def connect(self) -> tuple[TimeLimitedConnection, FakeTransport]:
         wire = FakeTransport()
-        connection = Connection(
+        connection = TimeLimitedConnection(
             idle=self._idle,
             later=self._put_off,
             config=self._config,

@@ -6,7 +6,7 @@ import io
 import pytest
 from starlette.types import Message
 
-from ganger.api.concurrency_limits import Slots
+from ganger.api.concurrency_limits import ConcurrencyLimit
 from ganger.api.routers import export
 from ganger.store.files.archive import export_log
 from support.objects.build import pod
@@ -29,7 +29,7 @@ def test_export_streams_in_chunks_and_concurrent_exports_get_429(
     monkeypatch.setattr(export, "CHUNK_BYTES", 1)
     api.post(PODS, pod("a"), pod("b"), pod("c"))
     export_log(api.served.cluster.log, expected := io.BytesIO())
-    api.app.state.slots.exports = Slots(made=1, waiting=0)
+    api.app.state.slots.exports = ConcurrencyLimit(made=1, waiting=0)
     pieces: list[bytes] = []
     meanwhile: list[int] = []
 
@@ -53,7 +53,7 @@ def test_disconnected_or_stalled_client_frees_its_export_slot(
     api: Api, monkeypatch: pytest.MonkeyPatch, client: str
 ) -> None:
     api.post(PODS, pod("a"))
-    api.app.state.slots.exports = Slots(made=1, waiting=0)
+    api.app.state.slots.exports = ConcurrencyLimit(made=1, waiting=0)
 
     async def ask() -> None:
         has_left = asyncio.Event()

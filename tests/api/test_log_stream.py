@@ -8,7 +8,7 @@ import pytest
 from sqlalchemy import make_url
 
 from ganger.api.clusters import Clusters
-from ganger.api.log_stream import Tail, stream_sse_events
+from ganger.api.log_stream import LogGrowthWaiter, stream_sse_events
 from ganger.replay.exporting.log_window import window_beginning_at
 from ganger.store.engine import Store, open_store
 from ganger.store.files.archive import export_log
@@ -155,7 +155,7 @@ def test_log_stream_resumes_after_a_database_outage(
         frames = stream_sse_events(clusters.open("default").cluster.log, clusters.open("default").tail, 0)
         assert await _ids(frames, 3) == [1, 2, 3]
         coming = asyncio.ensure_future(_ids(frames, 1))
-        await asyncio.to_thread(wait_for, lambda: serving.change_feed.position("default") == 3)
+        await asyncio.to_thread(wait_for, lambda: serving.change_feed.last_reported_position("default") == 3)
         admin.execute(f"ALTER DATABASE {database} ALLOW_CONNECTIONS false")
         admin.execute(
             "SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE application_name = 'serving'"
@@ -175,7 +175,7 @@ def test_log_stream_resumes_after_a_database_outage(
 
 def test_stream_frame_has_the_stored_event_bytes_and_hash(api: Api) -> None:
     api.post(NODES, node("n"))
-    log, tail = api.served.cluster.log, Tail(api.clusters.store, "default")
+    log, tail = api.served.cluster.log, LogGrowthWaiter(api.clusters.store, "default")
 
     async def first() -> bytes:
         return await anext(stream_sse_events(log, tail, 0))

@@ -14,9 +14,9 @@ from support.running.advising import Advising, refused
 def _entries(index: NameIndex, name: str) -> list[bool]:
     return [
         index.is_namespace(f"{name}-team"),
-        bool(index.namespaces_using(name)),
-        bool(index.namespaces_with_mention(f"{name}-said")),
-        bool(index.namespaces_with_mention(f"{name}-said", alone=True)),
+        bool(index.namespaces_using_word(name)),
+        bool(index.namespaces_with_message_word(f"{name}-said")),
+        bool(index.namespaces_with_message_word(f"{name}-said", alone=True)),
     ]
 
 
@@ -51,8 +51,11 @@ def test_huge_texts_take_little_index_memory_and_displace_no_other_names(
     tracemalloc.stop()
 
     assert size < sum(map(len, texts)) / 2
-    assert index.namespaces_with_mention(texts[-1].split()[-1]) == ["default"]
-    assert (index.namespaces_using("later"), index.namespaces_using("web")) == (["default"], ["other"])
+    assert index.namespaces_with_message_word(texts[-1].split()[-1]) == ["default"]
+    assert (index.namespaces_using_word("later"), index.namespaces_using_word("web")) == (
+        ["default"],
+        ["other"],
+    )
 
 
 def test_overflowed_word_set_may_have_any_word_until_event_is_forgotten() -> None:

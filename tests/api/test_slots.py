@@ -14,7 +14,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ganger.api.access import ACCESS_KEY, UNRESTRICTED
-from ganger.api.concurrency_limits import Slots, has_disconnected
+from ganger.api.concurrency_limits import ConcurrencyLimit, has_disconnected
 from ganger.api.errors import TooManyRequests
 from ganger.api.routers import objects
 from ganger.api.routers import replay as replay_route
@@ -70,14 +70,14 @@ def test_without_a_free_slot_slow_routes_return_429_and_fast_ones_200(api: Api) 
     api.post(NODES, node("n"))
     api.post(GROUPS, group("g", min_count=1))
     api.post(PODS, pod("p"))
-    api.app.state.slots.questions = Slots(made=0, waiting=0)
+    api.app.state.slots.questions = ConcurrencyLimit(made=0, waiting=0)
     for method, path in LONG:
         reply = api.client.request(method, path)
         assert (reply.status_code, reply.headers.get("retry-after")) == (429, "2"), path
         assert "try again later" in reply.text
     assert {path: api.client.get(path).status_code for path in SHORT} == dict.fromkeys(SHORT, 200)
     api.post(PODS, pod("q"))
-    api.app.state.slots.questions = Slots(made=1, waiting=0)
+    api.app.state.slots.questions = ConcurrencyLimit(made=1, waiting=0)
     assert {path: api.client.request(*path).status_code for path in LONG} == dict.fromkeys(LONG, 200)
 
 
@@ -94,7 +94,7 @@ def test_second_slow_request_gets_429_while_the_only_slot_is_busy(
         return replay(*words, **named)
 
     monkeypatch.setattr(replay_route, "replay", slowly)
-    api.app.state.slots.questions = Slots(made=1, waiting=0)
+    api.app.state.slots.questions = ConcurrencyLimit(made=1, waiting=0)
     codes: list[int] = []
     first = Thread(target=lambda: codes.append(api.client.post(f"{GANGER_V1}/replay").status_code))
     first.start()
@@ -145,7 +145,7 @@ def test_long_lists_have_slots_of_their_own(api: Api, monkeypatch: pytest.Monkey
     monkeypatch.setattr(objects, "LARGE_LIST_SIZE", 2)
     api.post(NODES, node("n1"), node("n2"), node("n3"))
     api.post(PODS, pod("p"))
-    api.app.state.slots.lists = Slots(made=0, waiting=0)
+    api.app.state.slots.lists = ConcurrencyLimit(made=0, waiting=0)
     long = [
         NODES,
         f"{NODES}?limit=3",
@@ -186,7 +186,7 @@ def test_a_cluster_that_takes_long_to_open_delays_no_other(api: Api, monkeypatch
 class Client:
     """A client with one question, which is answered when it `ends`, and which may leave before."""
 
-    def __init__(self, slots: Slots, reader: object) -> None:
+    def __init__(self, slots: ConcurrencyLimit, reader: object) -> None:
         self.reader = reader
         self.ends = asyncio.Event()
         self.leaves = asyncio.Event()
@@ -200,7 +200,7 @@ class Client:
         await self.leaves.wait()
         return {"type": "http.disconnect"}
 
-    async def _ask(self, slots: Slots) -> None:
+    async def _ask(self, slots: ConcurrencyLimit) -> None:
         async with slots.acquire(self.request):
             self.answered = True
             await self.ends.wait()
@@ -223,7 +223,7 @@ def test_slots_are_granted_in_arrival_order_and_never_leak(
     """In any order of moves, as many are answered as can be, in the order in which they came."""
 
     async def play() -> None:
-        slots, clients = Slots(answered, waiting), list[Client]()
+        slots, clients = ConcurrencyLimit(answered, waiting), list[Client]()
         for move, number in moves:
             there = [each for each in clients if not each.task.done()]
             if move == "comes":
@@ -250,7 +250,7 @@ def test_slots_are_granted_in_arrival_order_and_never_leak(
 
 def test_new_user_gets_a_slot_ahead_of_other_users_request_backlogs() -> None:
     async def play() -> list[object]:
-        slots, answered = Slots(made=3, waiting=12), []
+        slots, answered = ConcurrencyLimit(made=3, waiting=12), []
         clients = [Client(slots, reader) for reader in ["ada"] * 14 + ["bob"] * 14 + ["eve"]]
         await _settled()
         while clients:

@@ -166,7 +166,7 @@ def test_a_read_only_copy_with_its_wal_file_has_all_events(ganger, folder):
 def test_read_only_store_rejects_writes_and_detects_concurrent_changes(sqlite_path):
     sqlite_path.chmod(0o444)
     with closing(open_store(str(sqlite_path), create=False, read_only=True)) as store:
-        with pytest.raises(StoreReadOnly), store.writing():
+        with pytest.raises(StoreReadOnly), store.write_transaction():
             pass
         os.utime(sqlite_path, (1, 1))
         with pytest.raises(StoreLocked, match="was changed while it was read"):

@@ -275,7 +275,7 @@ def test_exported_log_imports_into_a_new_cluster_with_the_same_head(
 def test_verify_run_and_replay_report_the_position_of_a_corrupt_event(
     memory_cluster: MemoryCluster, ganger: Ganger
 ) -> None:
-    with memory_cluster.store.writing() as connection:
+    with memory_cluster.store.write_transaction() as connection:
         line = memory_cluster.cluster.log.get(4).line.replace(b"trainer-0", b"trainer-7")
         connection.exec_driver_sql("UPDATE events SET line = ? WHERE position = 4", (line,))
 

@@ -126,7 +126,7 @@ def test_store_leaves_no_session_state_behind_in_pgbouncer(pooled):
                 log.append([draft()], at=1)
             log.append(drafts(300), at=1)
             head = verify_log(log, deep=True)
-            with store.writing() as connection:
+            with store.write_transaction() as connection:
                 assert connection.exec_driver_sql(settings).one() == ("12s", "10s")
     assert head.position == 620
     with psycopg.connect(pooled) as other:

@@ -35,12 +35,12 @@ def test_retention_removes_only_really_old_events_after_a_clock_jump(jumped, has
     cluster.log.position_at = lambda at: cut.set() or pruned(at)
     with prune_in_background(cluster, 30 * DAY, print):
         assert cut.wait(30)
-    assert cluster.log.begins_after() == 2
+    assert cluster.log.position_before_start() == 2
 
 
 def test_log_prune_age_counts_from_today_despite_a_clock_jump(jumped, ganger, sqlite_path):
     ganger.out("--store", str(sqlite_path), "log", "prune", "--before", "30d")
-    assert jumped.log.begins_after() == 2
+    assert jumped.log.position_before_start() == 2
 
 
 def test_each_forward_clock_jump_is_logged_once(jumped, caplog):

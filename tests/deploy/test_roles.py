@@ -10,7 +10,7 @@ import pytest
 from starlette.requests import Request
 
 from ganger.api.access import PathRight, Right
-from ganger.api.auth.rules import READ_ONLY_POSTS, READER_PATHS, access_rules
+from ganger.api.auth.rules import READ_ONLY_POSTS, READER_PATHS, access_rules_by_route
 from ganger.domain.kube.kinds import KINDS
 from support.api_servers.recorder_resources import RESOURCES
 from support.commands.deployed import grants
@@ -50,7 +50,7 @@ def test_role_files_match_rules_generated_from_the_declared_resources(
 
 def _rights_to_read() -> Iterator[Right]:
     """The rights of all requests that change nothing."""
-    for (route, rule), kind, query in product(access_rules().items(), KINDS, (b"", b"watch=true")):
+    for (route, rule), kind, query in product(access_rules_by_route().items(), KINDS, (b"", b"watch=true")):
         method, path = route.split()
         is_for_kind = "{kind}/{name}" not in path or kind.namespaced == ("{namespace}" in path)
         if is_for_kind and (method == "GET" or path in READ_ONLY_POSTS):

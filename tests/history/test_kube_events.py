@@ -180,13 +180,13 @@ def test_reading_events_of_one_pod_does_not_scan_the_whole_log(live: Live) -> No
     live.apply(node("n1", cpu="1000"), pod("a", cpu="1")).wait(0)
     read: list[int] = []
     cluster: Any = live.cluster
-    log_read = cluster.log.read_positions
+    log_read = cluster.log.events_at_positions
 
     def counting(positions: list[int]) -> Any:
         read.extend(positions)
         return log_read(positions)
 
-    cluster.log.read_positions = counting
+    cluster.log.events_at_positions = counting
     before = events_about_pod(cluster, "default/a")
     live.apply(*(pod(f"other-{number}", cpu="1") for number in range(50))).wait(1)
     assert events_about_pod(cluster, "default/a") == before

@@ -168,7 +168,7 @@ def test_first_open_of_a_log_caches_correct_totals_samples(
     monkeypatch.setattr("ganger.worker.folded_log.WAYPOINT_EVERY", 100)
     live = Live(sqlite_store)
     play_random_hours(live, 1)
-    with sqlite_store.writing() as connection:
+    with sqlite_store.write_transaction() as connection:
         for cache in ("samples", "snapshots"):
             connection.exec_driver_sql(f"DELETE FROM {cache}")
 
@@ -187,7 +187,7 @@ def test_cached_sample_with_digest_of_another_log_is_ignored(live: Live) -> None
     live.cluster.past_totals.save_samples([wrong])
     assert build_timeline(live.cluster) != before  # it is believed as long as it belongs to this log
 
-    with live.cluster.log.store.writing() as connection:
+    with live.cluster.log.store.write_transaction() as connection:
         connection.exec_driver_sql("UPDATE samples SET digest = x'00'")
 
     assert build_timeline(live.cluster) == before

@@ -86,7 +86,7 @@ def test_exported_log_window_has_same_states_as_the_whole_log(
     window = opened(log, memory_cluster.now)
 
     assert log.head() == head == verify_log(log, deep=True)
-    assert log.begins_after() == begin
+    assert log.position_before_start() == begin
     assert encode_state(window.state) == encode_state(whole.state)
     for position in {begin, (begin + head.position) // 2, head.position}:
         of_whole, of_window = whole.state_at(position), window.state_at(position)

@@ -52,7 +52,7 @@ def test_backup_taken_during_writes_and_prunes_restores_and_resumes_recording(
     with ThreadPoolExecutor(2) as threads:
         tasks = threads.submit(record), threads.submit(retain)
         try:
-            wait_for(lambda: log.begins_after() > 20 or any(task.done() for task in tasks))
+            wait_for(lambda: log.position_before_start() > 20 or any(task.done() for task in tasks))
             ((_, head),) = write_backup(store, file := io.BytesIO())
             verify_log(log, deep=True)
         finally:

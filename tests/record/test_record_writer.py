@@ -27,7 +27,7 @@ from ganger.replay.exporting.retention import prune
 from ganger.store.engine import Store
 from ganger.store.errors import StoreFull
 from ganger.store.log import EventLog
-from ganger.store.recorder_pages import RecorderPages
+from ganger.store.recorder_pages import RecorderResumeState
 from support.running.observed import FOREIGN, RECORDINGS, read_changes
 from support.running.record_writing import (
     NODE,
@@ -182,7 +182,7 @@ def test_resource_versions_and_write_time_persist_without_any_event(log: EventLo
 def test_failed_commit_is_rolled_back_and_can_be_retried(
     log: EventLog, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    add = RecorderPages.add
+    add = RecorderResumeState.add_page
 
     def fail(*arguments: Any, **options: Any) -> None:
         add(*arguments, **options)
@@ -198,7 +198,7 @@ def test_failed_commit_is_rolled_back_and_can_be_retried(
     for expected, call in calls.items():
         before = log.head(), writer.versions()
         with monkeypatch.context() as patch:
-            patch.setattr(RecorderPages, "add", fail)
+            patch.setattr(RecorderResumeState, "add_page", fail)
             with pytest.raises(StoreFull):
                 call()
         assert (log.head(), writer.versions()) == before
@@ -244,9 +244,9 @@ def test_state_and_journal_pages_do_not_grow_with_deleted_jobs(
     for job in range(30):
         pod = listed_pod(f"a/p{job}", {"nodeName": f"n{job}"}, annotations={"pod-group-name": f"g{job}"})
         writer.write([seen(pod), seen(pod, "DELETED")], {})
-    pages = RecorderPages(log.store, log.stream)
-    pages.take_over()
-    kept = list(pages.read())
+    pages = RecorderResumeState(log.store, log.stream)
+    pages.fence_earlier_recorders()
+    kept = list(pages.read_pages())
     assert len(kept) < 5
     assert b"g20" not in b"".join(kept)
     assert len(encode_state(cluster.state)) == empty

@@ -22,7 +22,7 @@ from ganger.report.tracker import FORMAT
 from ganger.store.engine import open_store
 from ganger.store.errors import StoreError
 from ganger.store.health import check_readable
-from ganger.store.recorder_pages import RecorderPages
+from ganger.store.recorder_pages import RecorderResumeState
 from ganger.store.report_cache import ReportCache
 from ganger.testing.manifests import node, pod
 from ganger.worker.clocks import VirtualClock
@@ -266,7 +266,10 @@ def test_old_store_has_same_report_data_before_and_after_db_upgrade(ganger, rele
     def projections():
         with closing(open_store("ganger.db", create=False, read_only=True)) as store:
             opened = [Cluster.open(store, name, clock=VirtualClock(0)) for name in clusters(release)]
-            caches = [ReportCache(each.log, begins=each.log.begins_after(), format=FORMAT) for each in opened]
+            caches = [
+                ReportCache(each.log, begins=each.log.position_before_start(), format=FORMAT)
+                for each in opened
+            ]
             return [build_projection(each) for each in opened], {each.load() is not None for each in caches}
 
     unpack(release)
@@ -327,9 +330,9 @@ def test_scheduler_log_of_earlier_release_replays_with_the_same_result(ganger, r
     assert ganger("log", "verify").code == 0
     assert list(breaking_changes(then, json.loads(ganger("replay", "-o", "json").out))) == []
     with closing(open_store("ganger.db", create=False)) as store:
-        pages = RecorderPages(store, "default")
-        pages.take_over()
-        assert list(Observer(Journal(pages.read())).known_keys("scheduling.volcano.sh", "PodGroup"))
+        pages = RecorderResumeState(store, "default")
+        pages.fence_earlier_recorders()
+        assert list(Observer(Journal(pages.read_pages())).known_keys("scheduling.volcano.sh", "PodGroup"))
 
 
 def test_export_in_first_log_format_imports_and_answers_why(ganger):

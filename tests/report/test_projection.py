@@ -77,11 +77,11 @@ def assert_equals_full_fold(cluster):
 
 
 def load_cache(log):
-    return ReportCache(log, begins=log.begins_after(), format=projection.FORMAT).load()
+    return ReportCache(log, begins=log.position_before_start(), format=projection.FORMAT).load()
 
 
 def execute_sql(store, statement):
-    with store.writing() as connection:
+    with store.write_transaction() as connection:
         return connection.exec_driver_sql(statement).rowcount
 
 

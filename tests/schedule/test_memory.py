@@ -41,7 +41,7 @@ FIXED_SIZES = (
 
 def scrape(world, metrics):
     reading.kueue_reading(world.state)
-    return asyncio.run(metrics.text(lambda *_: True))
+    return asyncio.run(metrics.prometheus_text(lambda *_: True))
 
 
 def run_job(world, metrics, number):

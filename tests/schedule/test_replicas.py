@@ -14,7 +14,7 @@ from ganger.record.writer import RecordWriter
 from ganger.schedule.leading import RENEW_DEADLINE_S, LeaderCandidate
 from ganger.schedule.name_lease import NameTaken
 from ganger.store.errors import StaleEpoch, StoreUnavailable
-from ganger.store.leases import UNSETTLED, acquire, release, streams_with_pending_work
+from ganger.store.leases import UNSETTLED, acquire, leases_of_streams_with_work, release
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.peers import TTL_S
@@ -42,7 +42,7 @@ def test_scheduler_continues_a_recorders_log_and_binds_only_its_own_pods(world, 
     with world.running(sqlite_path) as replica:
         replica.until_bound("a0", "a1")
         types = replica.types()
-        assert not streams_with_pending_work(replica.cluster.log.store), (
+        assert not leases_of_streams_with_work(replica.cluster.log.store), (
             "the workers of `serve` would take its lease"
         )
     assert (types.count("PodAdded"), types.count("BindingCompleted"), types.count("PodBound")) == (4, 2, 0)

@@ -374,7 +374,7 @@ def test_why_names_the_policy_that_refused_a_binding(sqlite_store):
 
 def test_next_metrics_scrape_counts_attempts_logged_by_another_process(sqlite_store):
     reader, metrics = Cluster.open(sqlite_store, "default", clock=VirtualClock(VIRTUAL_START_US)), Metrics()
-    metrics.watch(reader)
+    metrics.add_cluster(reader)
     world = SchedulerWorld()
     world.see(*gang("g", 2))
     world.run()

@@ -347,7 +347,7 @@ def test_each_run_has_the_same_uids_and_times(sqlite_store: Store, tmp_path: Pat
     heads = set()
     for stream in ("one", "two"):
         assert run_scenario(sqlite_store, scenario, stream).passed
-        with sqlite_store.reading() as connection:
+        with sqlite_store.read_transaction() as connection:
             found = connection.exec_driver_sql("SELECT hash FROM streams WHERE name = ?", (stream,))
             heads.add(found.scalar())
     assert len(heads) == 1

@@ -185,7 +185,7 @@ def test_in_memory_log_returns_the_same_query_results_as_a_stored_log(tmp_path):
             found = (
                 log.history("PodGroup/default/g", after=3, limit=3, newest_first=True),
                 log.events_of_type("PodAdded", until=6),
-                log.read_positions([4, 2, 99]),
+                log.events_at_positions([4, 2, 99]),
                 log.read(),
             )
             events = [[each[:3] for each in part] for part in found]

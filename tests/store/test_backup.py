@@ -14,7 +14,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ganger.domain.log.envelope import Draft
-from ganger.store.beginning_rows import Origin, read_fork_origin
+from ganger.store.beginning_rows import ForkOrigin, read_fork_origin
 from ganger.store.catalog import stream_names
 from ganger.store.chain import StoredEvent
 from ganger.store.engine import Store, open_store, upgrade_store
@@ -76,7 +76,7 @@ def test_restore_recovers_all_logs_forks_and_idempotency_keys_with_new_epochs(
     file = io.BytesIO()
     export_log(first, file)
     file.seek(0)
-    import_log(store, "fork", file, origin=Origin("a", 3, first.read_positions([3])[0].hash))
+    import_log(store, "fork", file, origin=ForkOrigin("a", 3, first.events_at_positions([3])[0].hash))
     lease = acquire(store, "a", "worker")
 
     saved = restored(other, backup_of(store))
@@ -85,7 +85,7 @@ def test_restore_recovers_all_logs_forks_and_idempotency_keys_with_new_epochs(
     for name, head in saved:
         assert verify_log(EventLog(other, name), deep=True) == head
         assert events_of(other, name) == events_of(store, name)
-    with other.reading() as connection, store.reading() as before:
+    with other.read_transaction() as connection, store.read_transaction() as before:
         assert read_fork_origin(connection, "fork") == read_fork_origin(before, "fork") is not None
     log = EventLog(other, "a")
     assert log.append(drafts(2500, "x"), at=3, idempotency_key="k2") == appended._replace(replayed=True)
@@ -148,7 +148,7 @@ def test_backup_during_concurrent_writes_is_a_consistent_prefix(
     log, live = EventLog(other, "busy"), EventLog(store, "busy")
     assert verify_log(log, deep=True) == saved.head
     assert live.head().position > saved.head.position
-    assert live.read_positions([saved.head.position])[0].hash == saved.head.hash
+    assert live.events_at_positions([saved.head.position])[0].hash == saved.head.hash
     assert log.append([draft()], at=10**9).first == saved.head.position + 1
 
 

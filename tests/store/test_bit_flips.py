@@ -68,7 +68,7 @@ def test_bit_flip_in_any_archive_byte_is_detected_at_its_line(archive: bytes) ->
 def test_verify_detects_a_bit_flip_in_any_stored_log_value(cluster: Cluster, archive: bytes) -> None:
     log = EventLog(cluster.log.store, "copy")
     import_log(log.store, log.stream, io.BytesIO(archive))
-    with log.store.reading() as connection:
+    with log.store.read_transaction() as connection:
         stream_id = connection.execute(
             select(tables.streams.c.id).where(tables.streams.c.name == log.stream)
         ).scalar_one()
@@ -88,7 +88,7 @@ def test_verify_detects_a_bit_flip_in_any_stored_log_value(cluster: Cluster, arc
 def _flip_all(log: EventLog, table: Table, stream_id: int, skipped: set[str]) -> int:
     """Flip one bit of every value in the stream's rows of `table`, bytes by bytes; how many were found."""
     owner = table.c.id if table is tables.streams else table.c.stream_id
-    with log.store.reading() as connection:
+    with log.store.read_transaction() as connection:
         rows = [row._asdict() for row in connection.execute(select(table).where(owner == stream_id))]
     keys = [column.name for column in table.primary_key]
     found = 0
@@ -100,7 +100,7 @@ def _flip_all(log: EventLog, table: Table, stream_id: int, skipped: set[str]) ->
             for flipped in _flipped(value):
                 changed = {name: flipped}
                 at = [column == changed.get(column.name, row[column.name]) for column in table.primary_key]
-                with log.store.writing() as connection:
+                with log.store.write_transaction() as connection:
                     taken = connection.execute(select(table).where(*at)).all() if at != same else []
                     if name in keys and taken:
                         continue
@@ -110,7 +110,7 @@ def _flip_all(log: EventLog, table: Table, stream_id: int, skipped: set[str]) ->
                 if table is tables.events and name in ("line", "hash"):
                     assert isinstance(caught.value, CorruptLog)
                     assert caught.value.position == row["position"]
-                with log.store.writing() as connection:
+                with log.store.write_transaction() as connection:
                     connection.execute(update(table).where(*at).values({name: value}))
                 found += 1
     return found

@@ -50,7 +50,7 @@ def test_branch_reads_like_one_log_of_shared_then_own_events(
     assert branch.head() == whole.head()
     assert list(branch.read(after, until)) == list(whole.read(after, until))
     positions = [after, 1, len(common), len(common) + 1]
-    assert branch.read_positions(positions) == whole.read_positions(positions)
+    assert branch.events_at_positions(positions) == whole.events_at_positions(positions)
     assert branch.position_at(after * 5) == whole.position_at(after * 5)
     chosen = {"after": after, "until": until, "limit": limit, "newest_first": newest_first}
     for subject in SUBJECTS:
@@ -97,7 +97,7 @@ def test_branching_at_a_position_past_the_head_is_rejected(log: EventLog) -> Non
 def test_branch_loads_its_start_or_parent_snapshots_and_saves_none(log: EventLog) -> None:
     log.append(drafts(3), at=1)
     kept = Snapshots(log.store, log.stream, format=1)
-    kept.save(1, log.read_positions([1])[0].hash, b"old")
+    kept.save(1, log.events_at_positions([1])[0].hash, b"old")
     snapshots = BranchSnapshots(Branch(log, 2), b"begin", format=1)
 
     snapshots.save(2, b"", b"never kept")

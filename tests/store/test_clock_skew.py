@@ -62,24 +62,24 @@ def test_clock_jump_fails_check_at_once_and_correction_passes_at_once(off: int, 
     machine = Machine()
     skew = ClockSkew(machine.database)
     for _ in range(2):
-        skew.check(machine.wall, machine.steady)
+        skew.raise_if_skewed(machine.wall, machine.steady)
         machine.off = off
         for _ in range(2):
             with pytest.raises(ClockWrong) as refused:
-                skew.check(machine.wall, machine.steady)
+                skew.raise_if_skewed(machine.wall, machine.steady)
             assert str(refused.value) == said
         machine.off = 0
-    skew.check(machine.wall, machine.steady)
+    skew.raise_if_skewed(machine.wall, machine.steady)
 
 
 def test_database_time_is_queried_only_once_per_interval() -> None:
     machine = Machine()
     skew = ClockSkew(machine.database)
     for _ in range(100):
-        skew.check(machine.wall, machine.steady)
+        skew.raise_if_skewed(machine.wall, machine.steady)
     assert machine.questions == 1
     machine.time += COMPARE_INTERVAL_US
-    skew.check(machine.wall, machine.steady)
+    skew.raise_if_skewed(machine.wall, machine.steady)
     assert machine.questions == 2
 
 
@@ -87,18 +87,18 @@ def test_a_clock_that_drifts_is_noticed() -> None:
     machine = Machine()
     skew = ClockSkew(machine.database)
     while machine.off < MINUTE:
-        skew.check(machine.wall, machine.steady)
+        skew.raise_if_skewed(machine.wall, machine.steady)
         machine.time += MINUTE
         machine.off += SECOND // 2
     machine.time += MINUTE
     machine.off += SECOND
     with pytest.raises(ClockWrong):
-        skew.check(machine.wall, machine.steady)
+        skew.raise_if_skewed(machine.wall, machine.steady)
 
 
 def test_database_on_the_same_machine_has_zero_skew(store: Store) -> None:
     assert store.clock_skew.measure_skew(wall_us) == 0
-    store.clock_skew.check(wall_us, steady_us)
+    store.clock_skew.raise_if_skewed(wall_us, steady_us)
 
 
 @pytest.mark.parametrize("off", [2 * MINUTE, -2 * MINUTE, 30 * DAY])

@@ -33,9 +33,9 @@ def test_health_reports_unavailable_without_blocking_while_check_hangs() -> None
         raise answers.get()
 
     health = HealthChecker(check, steady=lambda: now)
-    assert health.failure is None
+    assert health.current_error is None
     now = 16.0
-    assert isinstance(health.failure, StoreUnavailable)
+    assert isinstance(health.current_error, StoreUnavailable)
     answers.put(StoreReadOnly("the store is read-only"))
-    wait_for(lambda: isinstance(health.failure, StoreReadOnly))
+    wait_for(lambda: isinstance(health.current_error, StoreReadOnly))
     health.close()

@@ -12,8 +12,8 @@ from ganger.store.leases import (
     Lease,
     LeaseStatus,
     acquire,
+    leases_of_streams_with_work,
     release,
-    streams_with_pending_work,
     write_heartbeat,
 )
 from ganger.store.log import EventLog
@@ -60,7 +60,7 @@ def test_reacquiring_a_lease_invalidates_the_holders_earlier_epoch(log: EventLog
 
 
 def _standings(store: Store) -> dict[str, LeaseStatus]:
-    return {each.stream: each for each in streams_with_pending_work(store)}
+    return {each.stream: each for each in leases_of_streams_with_work(store)}
 
 
 def test_stream_released_as_settled_becomes_unsettled_on_next_append(store: Store) -> None:
@@ -89,7 +89,7 @@ def test_a_heartbeat_changes_each_time_and_ends_with_the_last_lease(store: Store
     release(store, {leases[1]: 1})
     assert newest() == beats[-1]
     acquire(store, "a", "you", abandoned=leases[0].epoch)
-    with store.reading() as connection:
+    with store.read_transaction() as connection:
         assert connection.exec_driver_sql("SELECT name FROM workers").scalars().all() == ["you"]
 
 

@@ -61,7 +61,7 @@ def test_unsupported_or_invalid_store_location_is_rejected(location: str, messag
 
 def test_sqlite_store_uses_wal_full_sync_and_the_expected_pragmas(sqlite_path: Path) -> None:
     store = open_store(str(sqlite_path), create=False)
-    with store.reading() as connection:
+    with store.read_transaction() as connection:
         settings = {
             name: connection.exec_driver_sql(f"PRAGMA {name}").scalar()
             for name in ("journal_mode", "synchronous", "foreign_keys", "busy_timeout", "page_size")
@@ -242,7 +242,7 @@ def test_locked_sqlite_file_raises_store_locked_on_append_but_is_readable(sqlite
 def test_full_disk_raises_store_full_and_appends_nothing(sqlite_store: Store) -> None:
     log = EventLog(sqlite_store, "default")
     log.append([draft()], at=1)
-    with sqlite_store.reading() as connection:
+    with sqlite_store.read_transaction() as connection:
         pages = connection.exec_driver_sql("PRAGMA page_count").scalar()
     limit_pages(sqlite_store, pages)
     with pytest.raises(errors.StoreFull, match="free some space"):

@@ -94,7 +94,11 @@ def paused_copy(connection: psycopg.Connection, into: str = "events (stream_id, 
 
 def pass_paused_writer(paused: Store, serving: Store) -> int:
     """Append to `serving` while `paused` has the lock. Return the pid of the session that was ended."""
-    with Subscriber(serving, "default"), pytest.raises(errors.ConnectionLost), paused.writing() as connection:  # noqa: PT012
+    with (
+        Subscriber(serving, "default"),
+        pytest.raises(errors.ConnectionLost),
+        paused.write_transaction() as connection,
+    ):  # noqa: PT012
         (pid,) = connection.exec_driver_sql("SELECT pg_backend_pid()").one()
         paused.backend.lock_stream(connection, "default")
         with _driver(connection).cursor().copy("COPY snapshots FROM STDIN"):
@@ -283,7 +287,7 @@ def test_append_to_a_locked_stream_raises_store_locked_until_unlocked(
 ) -> None:
     log = EventLog(open_with(lock_timeout="50"), "default")
     other = open_with()
-    with other.writing() as connection:
+    with other.write_transaction() as connection:
         other.backend.lock_stream(connection, "default")
         with pytest.raises(errors.StoreLocked, match="locked by another process: try again"):
             log.append([draft()], at=1)
@@ -316,7 +320,7 @@ def test_append_to_a_locked_stream_raises_store_locked_until_unlocked(
 def test_each_sqlstate_maps_to_a_store_error_with_advice(
     postgres_store: Store, state: str, kind: type[errors.StoreError], advice: str
 ) -> None:
-    with pytest.raises(kind, match=advice) as caught, postgres_store.writing() as connection:
+    with pytest.raises(kind, match=advice) as caught, postgres_store.write_transaction() as connection:
         connection.exec_driver_sql(f"DO $$ BEGIN RAISE 'its own words' USING ERRCODE = '{state}'; END $$")
     assert "its own words" in str(caught.value)
     assert "\n" not in str(caught.value)
@@ -326,7 +330,7 @@ def test_driver_error_during_copy_is_wrapped_in_store_error(postgres_store: Stor
     """There the driver is used directly."""
     with (
         pytest.raises(errors.StoreError, match="reported an error"),
-        postgres_store.writing() as connection,
+        postgres_store.write_transaction() as connection,
         _driver(connection).cursor().copy("COPY snapshots FROM STDIN") as copy,
     ):
         copy.write("nonsense")
@@ -367,7 +371,7 @@ def test_exhausted_connection_pool_times_out_with_store_unavailable(
     store = open_with()
     with ExitStack() as held:
         for _ in range(POOL_SIZE):
-            held.enter_context(store.reading())
+            held.enter_context(store.read_transaction())
         with pytest.raises(errors.StoreUnavailable, match=r"every connection .* is in use: try again"):
             EventLog(store, "default").head()
     assert EventLog(store, "default").head().position == 0
@@ -377,7 +381,7 @@ def test_exhausted_connection_pool_times_out_with_store_unavailable(
 
 
 def _setting(store: Store, name: str) -> str:
-    with store.reading() as connection:
+    with store.read_transaction() as connection:
         return str(connection.exec_driver_sql(f"SHOW {name}").scalar())
 
 

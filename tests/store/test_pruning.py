@@ -13,7 +13,7 @@ from sqlalchemy import Table, delete, event, func, select, update
 from ganger.domain.errors import CorruptLog, Expired
 from ganger.domain.log.envelope import decode_line
 from ganger.store import tables
-from ganger.store.beginnings import Start, StateLine
+from ganger.store.beginnings import LogStart, StateLine
 from ganger.store.chain import StoredEvent
 from ganger.store.engine import Store, open_store
 from ganger.store.errors import CommitConflict, StoreLocked
@@ -22,7 +22,7 @@ from ganger.store.log import PAGE, EventLog
 from ganger.store.retention import pruning
 from ganger.store.retention.pruning import delete_pruned_rows, move_log_start
 from ganger.store.rows import Sample
-from ganger.store.samples import Samples
+from ganger.store.samples import TimelineSampleCache
 from ganger.store.snapshots import Snapshots
 from ganger.store.verify import verify_log, verify_up_to
 from support.stores.drafts import SUBJECTS, any_draft, draft, drafts
@@ -31,22 +31,22 @@ from support.stores.migrating import down_and_up
 NewLog = Callable[[], EventLog]
 
 
-def start_at(log: EventLog, position: int) -> Start:
+def start_at(log: EventLog, position: int) -> LogStart:
     head = verify_up_to(log, position)
-    return Start(head, StateLine(at=head.at, format=1, position=position, state=b"state").line)
+    return LogStart(head, StateLine(at=head.at, format=1, position=position, state=b"state").canonical_line)
 
 
 def prune(log: EventLog, position: int, carried: Sequence[int] = (), *, swept: bool = True) -> None:
     """Prune as another process does: `log` is not notified."""
     other = EventLog(log.store, log.stream)
-    move_log_start(other, start_at(other, position), carried, expected=other.begins_after())
+    move_log_start(other, start_at(other, position), carried, expected=other.position_before_start())
     if swept:
         delete_pruned_rows(other)
 
 
 def rows_in(log: EventLog, table: Table) -> int:
     own = select(tables.streams.c.id).where(tables.streams.c.name == log.stream).scalar_subquery()
-    with log.store.reading() as connection:
+    with log.store.read_transaction() as connection:
         return connection.execute(select(func.count()).where(table.c.stream_id == own)).scalar_one()
 
 
@@ -62,12 +62,12 @@ def test_appends_and_prunes_leave_exactly_the_carried_and_newer_events(
             log.append(data.draw(st.lists(any_draft(), min_size=1, max_size=4)), at=at).first - 1
         )
         head = log.head()
-        position = data.draw(st.integers(log.begins_after() + 1, head.position))
+        position = data.draw(st.integers(log.position_before_start() + 1, head.position))
         kept = [each for each in kept if each.position > position or data.draw(st.booleans())]
         carried = [each.position for each in kept if each.position <= position]
         prune(log, position, carried, swept=data.draw(st.booleans()))
         assert verify_log(log, deep=True) == head
-        assert [*log.carried_events(), *log.read()] == kept
+        assert [*log.retained_old_events(), *log.read()] == kept
     delete_pruned_rows(log)
     about = {one: [each for each in kept if one in decode_line(each.line).subjects] for one in SUBJECTS}
     assert {one: list(log.history(one)) for one in SUBJECTS} == about
@@ -104,7 +104,7 @@ def test_prune_interrupted_at_any_commit_leaves_a_valid_log(store: Store) -> Non
             store.backend.close()
             assert verify_log(log, deep=True).hash == head
             delete_pruned_rows(log)
-            assert (log.begins_after(), rows_in(log, tables.events)) in [(0, 5), (3, 3)]
+            assert (log.position_before_start(), rows_in(log, tables.events)) in [(0, 5), (3, 3)]
         else:
             break
     assert 3 <= commits < 99
@@ -116,10 +116,10 @@ def test_daily_pruning_stops_growth_of_tables_and_sqlite_file(sqlite_store: Stor
     for day in range(10, 22):
         first, last, head_hash, _ = log.append(drafts(500, f"{day}-"), at=day, idempotency_key=str(day))
         Snapshots(sqlite_store, log.stream, format=1).save(last, head_hash, b"state")
-        Samples(sqlite_store, log.stream, format=1).save([Sample(last, day, day + 1, b"totals")])
+        TimelineSampleCache(sqlite_store, log.stream, format=1).save([Sample(last, day, day + 1, b"totals")])
         prune(log, first)
         rows.append([rows_in(log, each) for each in tables.metadata.sorted_tables if "stream_id" in each.c])
-        with sqlite_store.reading() as connection:
+        with sqlite_store.read_transaction() as connection:
             pages.append(connection.exec_driver_sql("PRAGMA page_count").scalar_one())
     assert rows[-1] == rows[1]
     assert pages[-1] <= pages[3] + 2
@@ -160,7 +160,7 @@ def test_slower_of_two_concurrent_prunes_fails_and_changes_nothing(log: EventLog
     prune(log, 2, swept=False)
     with pytest.raises(StoreLocked, match="has just pruned"):
         move_log_start(log, slower, [1], expected=0)
-    assert log.begins_after() == 2
+    assert log.position_before_start() == 2
 
 
 @pytest.mark.parametrize("change", [{"line": b"{}"}, {"hash": bytes(32)}, {"at_us": 7}, None])
@@ -171,7 +171,7 @@ def test_damaged_event_retained_by_prune_fails_verify_and_backup(
     log.append(drafts(6), at=1)
     prune(log, 5, [1, 2, 4])
     damage = delete(tables.events) if change is None else update(tables.events).values(change)
-    with store.writing() as connection:
+    with store.write_transaction() as connection:
         connection.execute(damage.where(tables.events.c.position == 2))
     with pytest.raises(CorruptLog) as found:
         verify_log(log)
@@ -203,6 +203,6 @@ def test_pruned_log_survives_schema_downgrade_and_upgrade(store: Store, swept: b
     log = EventLog(store, "default")
     log.append([*drafts(4), *drafts(1)], at=1)
     prune(log, 4, [1, 3], swept=swept)
-    before = log.beginning(), log.head()
+    before = log.read_start_with_events(), log.head()
     down_and_up(store, "0007")
-    assert (log.beginning(), verify_log(log, deep=True)) == before
+    assert (log.read_start_with_events(), verify_log(log, deep=True)) == before

@@ -70,7 +70,7 @@ def test_paged_read_excludes_events_appended_meanwhile(log: EventLog) -> None:
 def test_read_raises_corrupt_log_at_a_missing_event(log: EventLog, gone: int) -> None:
     log.append(drafts(PAGE + 5 if gone > 5 else 5), at=1)
     stream_id = _stream_id(log)
-    with log.store.writing() as connection:
+    with log.store.write_transaction() as connection:
         connection.execute(
             tables.events.delete().where(
                 tables.events.c.stream_id == stream_id, tables.events.c.position == gone
@@ -85,8 +85,8 @@ def test_read_raises_corrupt_log_at_a_missing_event(log: EventLog, gone: int) ->
 
 def test_read_positions_returns_existing_events_in_log_order(log: EventLog) -> None:
     log.append(drafts(5), at=1)
-    assert [event.position for event in log.read_positions([5, 2, 9, 2])] == [2, 5]
-    assert log.read_positions([]) == []
+    assert [event.position for event in log.events_at_positions([5, 2, 9, 2])] == [2, 5]
+    assert log.events_at_positions([]) == []
     assert log.get(3) == list(log.read())[2]
 
 
@@ -149,10 +149,10 @@ def test_many_histories_are_read_in_few_queries(log: EventLog, monkeypatch: pyte
     asked = ["Pod/default/none", "Node/n1", *names[1:]]
     expected = {name: list(log.history(name, until=120)) for name in asked}
     monkeypatch.setattr("ganger.store.log.PAGE", 40)
-    reading = Mock(wraps=log.store.reading)
-    monkeypatch.setattr(log.store, "reading", reading)
+    reading = Mock(wraps=log.store.read_transaction)
+    monkeypatch.setattr(log.store, "read_transaction", reading)
 
-    found = list(log.histories(asked, until=120))
+    found = list(log.events_with_their_subject(asked, until=120))
 
     assert {name: [event for about, event in found if about == name] for name in asked} == expected
     assert len(found) == 120 + 117
@@ -190,7 +190,7 @@ def test_log_queries_use_an_index_without_scan_or_sort(
     sa_event.remove(sqlite_store.engine, "before_cursor_execute", listener)
 
     plans: list[str] = []
-    with sqlite_store.reading() as connection:
+    with sqlite_store.read_transaction() as connection:
         for statement, parameters in statements:
             if statement.startswith("SELECT"):
                 rows = connection.exec_driver_sql(f"EXPLAIN QUERY PLAN {statement}", parameters)  # type: ignore[arg-type]
@@ -219,6 +219,6 @@ def test_stream_names_lists_only_nonempty_streams_sorted(store: Store) -> None:
 
 
 def _stream_id(log: EventLog) -> int:
-    with log.store.reading() as connection:
+    with log.store.read_transaction() as connection:
         query = tables.streams.select().where(tables.streams.c.name == log.stream)
         return int(connection.execute(query).one().id)

@@ -7,7 +7,7 @@ from sqlalchemy import select, update
 
 from ganger.store.log import EventLog
 from ganger.store.rows import Sample
-from ganger.store.samples import Samples
+from ganger.store.samples import TimelineSampleCache
 from ganger.store.tables import samples, streams
 from support.stores.drafts import drafts
 
@@ -15,10 +15,10 @@ KEPT = [Sample(2, 5, 19, b"two"), Sample(4, 25, 29, b"four"), Sample(7, 40, 90, 
 
 
 @pytest.fixture
-def kept(log: EventLog) -> Samples:
+def kept(log: EventLog) -> TimelineSampleCache:
     """The samples of a log with ten events."""
     log.append(drafts(10), at=1)
-    found = Samples(log.store, log.stream, format=1)
+    found = TimelineSampleCache(log.store, log.stream, format=1)
     found.save(KEPT)
     return found
 
@@ -34,12 +34,12 @@ def kept(log: EventLog) -> Samples:
     ],
 )
 def test_load_filters_samples_by_position_and_time_step(
-    kept: Samples, first: int, last: int, every: int, positions: list[int]
+    kept: TimelineSampleCache, first: int, last: int, every: int, positions: list[int]
 ) -> None:
     assert kept.load(first, last, every=every) == [each for each in KEPT if each.position in positions]
 
 
-def test_save_replaces_sample_at_same_position_and_skips_unknown_ones(kept: Samples) -> None:
+def test_save_replaces_sample_at_same_position_and_skips_unknown_ones(kept: TimelineSampleCache) -> None:
     kept.save([Sample(4, 25, 29, b"again"), Sample(99, 1, 2, b"no such event")])
 
     assert [each.body for each in kept.load(1, 100, every=1)] == [b"two", b"again", b"seven"]
@@ -57,9 +57,9 @@ def test_save_replaces_sample_at_same_position_and_skips_unknown_ones(kept: Samp
     ],
 )
 def test_load_skips_damaged_or_mismatched_sample(
-    kept: Samples, log: EventLog, values: dict[str, Any]
+    kept: TimelineSampleCache, log: EventLog, values: dict[str, Any]
 ) -> None:
-    with log.store.writing() as connection:
+    with log.store.write_transaction() as connection:
         stream_id = select(streams.c.id).where(streams.c.name == log.stream).scalar_subquery()
         where = (samples.c.stream_id == stream_id) & (samples.c.position == 4)
         connection.execute(update(samples).where(where).values(**values))
@@ -68,7 +68,7 @@ def test_load_skips_damaged_or_mismatched_sample(
 
 
 def test_empty_stream_stores_no_samples(log: EventLog) -> None:
-    found = Samples(log.store, log.stream, format=1)
+    found = TimelineSampleCache(log.store, log.stream, format=1)
     found.save([])
     found.save(KEPT)
 

@@ -27,7 +27,7 @@ def save(kept: Snapshots, log: EventLog, *positions: int) -> None:
 
 def damage(log: EventLog, position: int, /, **values: Any) -> None:
     """Overwrite columns of a snapshot."""
-    with log.store.writing() as connection:
+    with log.store.write_transaction() as connection:
         stream_id = select(streams.c.id).where(streams.c.name == log.stream).scalar_subquery()
         where = (snapshots.c.stream_id == stream_id) & (snapshots.c.position == position)
         connection.execute(update(snapshots).where(where).values(**values))
@@ -88,7 +88,7 @@ def test_bad_snapshot_is_skipped_reported_and_deleted(
     assert kept.positions() == [3]
     assert kept.load().notes == []
     save(kept, log, 7)
-    assert kept.load().snapshot == Snapshot(7, log.read_positions([7])[0].hash, b"state at 7")
+    assert kept.load().snapshot == Snapshot(7, log.events_at_positions([7])[0].hash, b"state at 7")
 
 
 def test_load_returns_no_snapshot_when_all_are_damaged(kept: Snapshots, log: EventLog) -> None:
@@ -102,7 +102,7 @@ def test_load_returns_no_snapshot_when_all_are_damaged(kept: Snapshots, log: Eve
 
 def test_snapshot_is_ignored_when_its_event_hash_changed(kept: Snapshots, log: EventLog) -> None:
     save(kept, log, 7)
-    with log.store.writing() as connection:
+    with log.store.write_transaction() as connection:
         stream_id = select(streams.c.id).where(streams.c.name == log.stream).scalar_subquery()
         where = (events.c.stream_id == stream_id) & (events.c.position == 7)
         connection.execute(update(events).where(where).values(hash=bytes(32)))
@@ -111,7 +111,7 @@ def test_snapshot_is_ignored_when_its_event_hash_changed(kept: Snapshots, log: E
 
 def test_save_replaces_snapshot_at_same_position(kept: Snapshots, log: EventLog) -> None:
     save(kept, log, 7)
-    kept.save(7, log.read_positions([7])[0].hash, b"better")
+    kept.save(7, log.events_at_positions([7])[0].hash, b"better")
     loaded = kept.load()
     assert loaded.snapshot is not None
     assert loaded.snapshot.body == b"better"

@@ -31,7 +31,7 @@ def observed_log(store: Store, count: int) -> EventLog:
 
 
 def stored_lines(store: Store) -> list[bytes]:
-    with store.reading() as connection:
+    with store.read_transaction() as connection:
         return list(connection.scalars(select(events.c.line).order_by(events.c.position)))
 
 
@@ -67,7 +67,7 @@ def test_damage_anywhere_in_a_compressed_line_is_found_at_its_position(sqlite_st
     good = stored_lines(sqlite_store)[1]
     flipped = [good[:at] + bytes([good[at] ^ 0xC1]) + good[at + 1 :] for at in range(len(good))]
     for bad in *flipped, good[:-1], good[:5], b"":
-        with sqlite_store.writing() as connection:
+        with sqlite_store.write_transaction() as connection:
             connection.execute(update(events).where(events.c.position == 2).values(line=bad))
         with pytest.raises(CorruptLog) as found:
             verify_log(log)

@@ -201,6 +201,6 @@ def append_nine_events(log: EventLog) -> None:
 
 def damage(log: EventLog, tamper: Tamper) -> None:
     """Change the rows of `log` behind its back."""
-    with log.store.writing() as connection:
+    with log.store.write_transaction() as connection:
         stream_id = connection.execute(select(streams.c.id).where(streams.c.name == log.stream)).scalar_one()
         tamper(connection, stream_id)

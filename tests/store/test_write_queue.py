@@ -23,23 +23,26 @@ def test_short_writes_do_not_starve_each_other(sqlite_path: Path) -> None:
 
     def write_slowly(store: Store) -> None:
         for _ in range(2):
-            with store.writing() as connection:
+            with store.write_transaction() as connection:
                 connection.exec_driver_sql("UPDATE streams SET objects = objects + 1")
                 time.sleep(0.02)  # a slow disk
 
     with with_timeout(sqlite_path, 0.5) as one, with_timeout(sqlite_path, 0.5) as other:
-        with one.writing() as connection:
+        with one.write_transaction() as connection:
             before = one.backend.lock_stream(connection, "default").objects
         with ThreadPoolExecutor(30) as threads:
             list(threads.map(write_slowly, [one, other] * 15))
-        with one.writing() as connection:
+        with one.write_transaction() as connection:
             assert one.backend.lock_stream(connection, "default").objects == before + 60
 
 
 def test_lock_timeout_names_this_process_when_its_own_write_blocks(sqlite_path: Path) -> None:
     with with_timeout(sqlite_path, 0.05) as store, ThreadPoolExecutor(1) as thread:
         log = EventLog(store, "default")
-        with store.writing(), pytest.raises(StoreLocked, match="busy with a long write of this process"):
+        with (
+            store.write_transaction(),
+            pytest.raises(StoreLocked, match="busy with a long write of this process"),
+        ):
             thread.submit(log.append, [draft()], at=1).result()
         assert log.append([draft()], at=1).last == 1
         assert thread.submit(log.append, [draft()], at=1).result().last == 2

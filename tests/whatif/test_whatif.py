@@ -397,7 +397,7 @@ def test_saving_a_fork_over_an_existing_cluster_is_rejected(live: Live) -> None:
 
 def test_verify_detects_hash_mismatch_between_fork_and_parent(live: Live) -> None:
     whatif(live.cluster, lambda _: [], save="kept")
-    with live.cluster.log.store.writing() as connection:
+    with live.cluster.log.store.write_transaction() as connection:
         connection.execute(update(origins).values(hash=bytes(32)))
 
     with pytest.raises(CorruptLog, match="this fork and its parent 'default' must have the same event here"):

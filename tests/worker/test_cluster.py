@@ -432,7 +432,7 @@ def test_open_with_verify_rejects_tampered_log(
 ) -> None:
     cluster = Cluster.open(sqlite_store, "c", clock=clock)
     cluster.apply([pod("a"), pod("b"), pod("c")])
-    with sqlite_store.writing() as connection:
+    with sqlite_store.write_transaction() as connection:
         connection.exec_driver_sql(
             'UPDATE events SET line = replace(line, \'"image":"app"\', \'"image":"apq"\') WHERE position = 2'
         )

@@ -20,7 +20,7 @@ from ganger.replay.replay import StoredLog, replay
 from ganger.store.append import Appended
 from ganger.store.engine import Store, open_store
 from ganger.store.errors import StoreDamaged, StoreFull, StoreReadOnly
-from ganger.store.leases import acquire, streams_with_pending_work
+from ganger.store.leases import acquire, leases_of_streams_with_work
 from ganger.store.log import EventLog
 from ganger.store.verify import verify_log
 from ganger.worker.clocks import Clock, SystemClock, VirtualClock
@@ -113,7 +113,7 @@ def test_settled_cluster_releases_lease_and_reopens_only_on_new_event(store: Sto
     assert current_lease(store, "a") is not None
     _pass_time(int(LINGER_S + SEARCH_INTERVAL_S), server)
     assert current_lease(store, "a") is None
-    assert streams_with_pending_work(store) == []
+    assert leases_of_streams_with_work(store) == []
     other = Server(store)
     _pass_time(3, other)
     assert other.opened == []

@@ -51,7 +51,7 @@ def test_prune_preserves_current_state_and_dry_run_predicts_result(memory_cluste
     for position in range(cluster.position + 1):
         assert prune(cluster, position, dry_run=True) == prune(cluster, position)
         assert present(cluster) == before
-    assert 0 < cluster.log.begins_after() < cluster.position
+    assert 0 < cluster.log.position_before_start() < cluster.position
 
 
 @pytest.mark.sampled(every=9)
@@ -63,16 +63,16 @@ def test_prune_preserves_verdicts_of_other_schedulers(tmp_path: Path, path: Path
         before = present(cluster)
         for position in cluster.position // 2, cluster.position:
             prune(cluster, position)
-        assert cluster.log.begins_after()
+        assert cluster.log.position_before_start()
         assert present(cluster) == before
 
 
 def test_prune_refuses_corrupt_log(memory_cluster: MemoryCluster) -> None:
-    with memory_cluster.store.writing() as connection:
+    with memory_cluster.store.write_transaction() as connection:
         connection.exec_driver_sql("UPDATE events SET hash = X'00' WHERE position = 2")
     with pytest.raises(CorruptLog) as found:
         prune(memory_cluster.cluster, 15)
-    assert (found.value.position, memory_cluster.cluster.log.begins_after()) == (2, 0)
+    assert (found.value.position, memory_cluster.cluster.log.position_before_start()) == (2, 0)
 
 
 def test_a_worker_starts_a_pod_whose_creation_was_pruned_before_it_looked(

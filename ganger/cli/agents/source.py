@@ -51,7 +51,7 @@ class ServedSource(CachedSource):
             return None
         log, at = questions.cluster.log, questions.cluster.clock.now()
         if self.is_store:
-            at = log.recorded_until() or at
+            at = log.last_recorder_commit_time() or at
         if self.is_running:  # its clock need not agree with ours
             return SourceAge(as_of=rfc3339(at), age_seconds=int(self.age_s))
         return SourceAge(as_of=rfc3339(at), age_seconds=max(wall_us() - at, 0) // SECOND)

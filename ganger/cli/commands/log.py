@@ -168,7 +168,7 @@ def prune(settings: Settings, before: str, dry_run: bool) -> None:
         assert moment is not None
         at = moment.now
         if AGE.fullmatch(before):  # it counts from today, also if a wrong clock has dated the log later
-            log.store.clock_skew.check(clock.wall, clock.steady)
+            log.store.clock_skew.raise_if_skewed(clock.wall, clock.steady)
             at -= clock.now() - earliest_now(clock)
         until = moment.position - 1 if before.isdecimal() else log.position_at(at - 1)
         base, removed, carried = retention.prune(
@@ -206,15 +206,15 @@ def _import_observed(settings: Settings, paths: Mapping[Path, Path]) -> LogHead:
 def _export_whole_log(settings: Settings, file: Path | None) -> LogHead:
     from ganger.cli.open_cluster import open_log
     from ganger.store.files.archive import export_log
-    from ganger.store.verify import check_beginning
+    from ganger.store.verify import verify_log_start
 
     with (
         open_log(settings) as live,
-        live.frozen_view() as log,
+        live.consistent_view() as log,
         _open_export_output(file) as out,
         progress_bar("exporting") as bar,
     ):
-        check_beginning(log)
+        verify_log_start(log)
         newest = log.head()
         return export_log(log, out, progress=lambda done: bar(done, newest.position))
 
@@ -252,7 +252,7 @@ def _export_range(
             beginning = window_beginning_at(cluster, begin)
             return export_log(cluster.log, out, beginning=beginning, until=end, progress=show_progress)
         carried = carried_positions(cluster.log, cluster.state_at(begin)) if begin else ()
-        with cluster.log.frozen_view() as log:
+        with cluster.log.consistent_view() as log:
             head, codes = redact_log(
                 log,
                 out,

@@ -84,9 +84,9 @@ def command(
     kubectl works with this server. /ganger/v1 has the API of ganger, /docs describes all paths, /ui is the
     web page. First the server checks the hash chain of the log.
     """
-    from ganger.api.server import open_endpoint, serve
+    from ganger.api.server import bind_port_and_load_auth, serve
 
     if (context or kubeconfig) and serving.auth != KUBERNETES:
         raise click.UsageError("--context and --kubeconfig are only for --auth kubernetes")
-    with open_endpoint(serving, settings.cluster) as endpoint:
+    with bind_port_and_load_auth(serving, settings.cluster) as endpoint:
         return serve(settings.store, settings.cluster, endpoint, worker=not no_worker)

@@ -50,14 +50,14 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
     if observed is None:
         _require_stored_cluster(settings)
     from ganger.api.listening import listener_url
-    from ganger.api.server import open_endpoint, serve, serve_saved_cluster
+    from ganger.api.server import bind_port_and_load_auth, serve, serve_saved_cluster
     from ganger.cli.observing import open_observed
     from ganger.cli.recording import run_recorder_thread, serve_until_shutdown
 
     logging.basicConfig(format="%(message)s")  # of the server's log, only warnings
     with signals_as_interrupt(), ExitStack() as opened:
         serving = ServerOptions(host="127.0.0.1", port=port, read_only=True)
-        endpoint = opened.enter_context(open_endpoint(serving, DEFAULT_CLUSTER))
+        endpoint = opened.enter_context(bind_port_and_load_auth(serving, DEFAULT_CLUSTER))
         run: Callable[[], object]
         if observed is None:
             recorder, run = None, partial(serve, settings.store, settings.cluster, endpoint, worker=False)

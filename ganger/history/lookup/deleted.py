@@ -84,11 +84,13 @@ def position_before_deletion(log: EventLog, kind: Kind, key: str, last: int) -> 
 
     An API server marks a Pod before it removes it. A group loses its members first.
     """
-    events = log.history(f"{kind.name}/{key}", after=log.begins_after(), until=last, newest_first=True)
+    events = log.history(
+        f"{kind.name}/{key}", after=log.position_before_start(), until=last, newest_first=True
+    )
     if kind is COMPOSITE_POD_GROUP:
         below = descendant_group_events(log, f"{kind.name}/{key}", last)
         events = iter(
-            sorted({*events, *(each for each in below if each.position > log.begins_after())})[::-1]
+            sorted({*events, *(each for each in below if each.position > log.position_before_start())})[::-1]
         )
     begins = (f"{kind.name}Added", PodAdded.__name__, *_BINDINGS)
     ends = list(filter(_ends_or_terminates_pod, takewhile(lambda stored: stored.type not in begins, events)))

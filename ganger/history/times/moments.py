@@ -46,7 +46,11 @@ def resolve_moment(cluster: Cluster, text: str, *, may_precede: bool = False) ->
     if now > present:
         raise Expired(f"{text} is in the future: it is {rfc3339(present)} now")
     position = cluster.log.position_at(now)
-    begins = None if may_precede or position != cluster.log.begins_after() else log_start_time(cluster.log)
+    begins = (
+        None
+        if may_precede or position != cluster.log.position_before_start()
+        else log_start_time(cluster.log)
+    )
     if begins is not None and now < begins:
         raise Expired(f"{text} is before the log begins, at {strip_zero_micros(rfc3339_micro(begins))}")
     return Moment(position, now)

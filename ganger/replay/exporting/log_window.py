@@ -20,7 +20,7 @@ from ganger.domain.state.snapshots.codec import FORMAT, encode_state
 from ganger.domain.state.state import State
 from ganger.history.history import BOUND_EVENT_TYPES, NODE_ASSIGNMENT_TYPES, decode_attempt, newest_event_of
 from ganger.record.logged_gaps import gaps_by_kind
-from ganger.store.beginnings import Beginning, Start, StateLine
+from ganger.store.beginnings import LogStart, LogStartWithEvents, StateLine
 from ganger.store.chain import LogHead
 from ganger.store.log import ATTEMPT, PAGE, EventLog, before_log_start_error
 from ganger.why.explaining.explain import last_attempt_position
@@ -31,7 +31,7 @@ _CARRIED_TYPES: Final = {Pod: {"Advised", "PodNominated", "PodPlaced", "PodUpdat
 """The event types in an observed cluster of which a window carries each object's newest."""
 
 
-def window_beginning_at(cluster: Cluster, position: int) -> Beginning | None:
+def window_beginning_at(cluster: Cluster, position: int) -> LogStartWithEvents | None:
     """The beginning of a window whose first event comes after `position`; None for the whole log.
 
     Batches are not split, so the window may begin some events earlier. Raises Expired if the log does not
@@ -41,21 +41,23 @@ def window_beginning_at(cluster: Cluster, position: int) -> Beginning | None:
     if start == 0:
         return None
     state = cluster.state_at(start)
-    if start == cluster.log.begins_after():
-        return cluster.log.beginning()
+    if start == cluster.log.position_before_start():
+        return cluster.log.read_start_with_events()
     stored = cluster.log.get(start)
-    carried = [event.line for event in cluster.log.read_positions(carried_positions(cluster.log, state))]
-    begins = cluster.log.begins_after()
+    carried = [event.line for event in cluster.log.events_at_positions(carried_positions(cluster.log, state))]
+    begins = cluster.log.position_before_start()
     if stored is None or begins > start:  # it was pruned in the meantime
         raise before_log_start_error(start, begins)
     first = build_window_start(state, stored.hash)
-    return Beginning(first.head, first.line, carried)
+    return LogStartWithEvents(first.head, first.line, carried)
 
 
-def build_window_start(state: State, chain_hash: bytes) -> Start:
+def build_window_start(state: State, chain_hash: bytes) -> LogStart:
     """The start of a window at `state`, whose last event has `chain_hash`."""
-    line = StateLine(at=state.at, format=FORMAT, position=state.position, state=encode_state(state)).line
-    return Start(LogHead(state.position, chain_hash, state.at), line)
+    line = StateLine(
+        at=state.at, format=FORMAT, position=state.position, state=encode_state(state)
+    ).canonical_line
+    return LogStart(LogHead(state.position, chain_hash, state.at), line)
 
 
 def align_to_batches(log: EventLog, since: int | None, until: int | None) -> tuple[int, int | None]:
@@ -84,7 +86,7 @@ def carried_positions(log: EventLog, state: State) -> list[int]:
     observed = state.observed is not None
     decided = any(log.events_of_type(ATTEMPT, until=state.position, limit=1))
     if observed:
-        positions.update(first.position for first in log.read_positions([1]))  # its ClusterObserved
+        positions.update(first.position for first in log.events_at_positions([1]))  # its ClusterObserved
         positions.update(_open_gap_positions(log, state.position))
         positions.update(_newest_observed_positions(log, state))
     for kind in KINDS:
@@ -107,7 +109,7 @@ def carried_positions(log: EventLog, state: State) -> list[int]:
 def _original_attempt_positions(log: EventLog, positions: Sequence[int]) -> Iterator[int]:
     """Yield the positions of the earlier attempts whose findings these events repeat."""
     for first in range(0, len(positions), PAGE):
-        for event in log.read_positions(positions[first : first + PAGE]):
+        for event in log.events_at_positions(positions[first : first + PAGE]):
             if event.type == ATTEMPT and (same_as := decode_attempt(event).same_as) is not None:
                 yield same_as
 
@@ -129,7 +131,7 @@ def _newest_observed_positions(log: EventLog, state: State) -> Iterable[int]:
     existing: list[Pod | Group] = [*state.pods.values(), *state.groups.values(), *state.composites.values()]
     records = {record.subject: record for record in existing}
     newest: dict[Hashable, int] = {}
-    for subject, stored in log.histories(list(records), until=state.position):
+    for subject, stored in log.events_with_their_subject(list(records), until=state.position):
         record = records[subject]
         if stored.type == VerdictObserved.__name__:
             verdict = EVENT_READER.decode_event(stored.type, stored.line).payload
@@ -149,7 +151,7 @@ def _binding_positions(log: EventLog, state: State) -> Iterator[int]:
     """For each Pod on a node: the choice of that node, its attempt, and the binding if that came later."""
     pods = {pod.subject: pod for pod in state.pods.values() if pod.node is not None}
     positions: dict[str, list[int]] = {}
-    for subject, stored in log.histories(list(pods), until=state.position):
+    for subject, stored in log.events_with_their_subject(list(pods), until=state.position):
         if stored.type in NODE_ASSIGNMENT_TYPES and stored.position > pods[subject].arrival:
             positions[subject] = [stored.position, decode_line(stored.line).batch]
         elif stored.type in BOUND_EVENT_TYPES and subject in positions:

@@ -40,11 +40,11 @@ from ganger.replay.advice_replayer import AdviceReplayer
 from ganger.replay.decision_replayer import DecisionReplayer, read_attempt
 from ganger.simulate.simulate import ACTOR as TRACE
 from ganger.store.beginning_rows import read_fork_origin
-from ganger.store.beginnings import Beginning, StateLine
+from ganger.store.beginnings import LogStartWithEvents, StateLine
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, LogHead, StoredEvent
 from ganger.store.files.archive import format_event_line, format_header_line, format_start_lines
 from ganger.store.log import ATTEMPT, EventLog
-from ganger.store.verify import check_beginning
+from ganger.store.verify import verify_log_start
 from ganger.worker.controllers.manager import ACTOR as CONTROLLER_MANAGER
 from ganger.worker.kubelet import ACTOR as KUBELET
 from ganger.worker.podgc import ACTOR as PODGC
@@ -82,7 +82,7 @@ def redact_log(
     """
     saved = _initial_state(log)
     if after <= saved.position:
-        after, carried = saved.position, [stored.position for stored in log.carried_events()]
+        after, carried = saved.position, [stored.position for stored in log.retained_old_events()]
     last = log.head().position if until is None else until
     collector = PieceCollector()
     numeric: dict[str, None] = {}
@@ -91,7 +91,7 @@ def redact_log(
     collecting = ReadRedactor(collector, numeric)
     for payload in payloads_missing_from_record(saved):
         collecting.redact_payload(payload)
-    for stored in itertools.chain(log.carried_events(), log.read(saved.position, last)):
+    for stored in itertools.chain(log.retained_old_events(), log.read(saved.position, last)):
         payload = EVENT_READER.decode_event(stored.type, stored.line).payload
         if isinstance(payload, SchedulerConfigured) and payload.added_plugins:
             raise _custom_plugins_error(payload, stored.position)
@@ -126,7 +126,7 @@ def _initial_state(log: EventLog) -> State:
     start = log.read_start()
     if start is None:
         return State()
-    check_beginning(log)
+    verify_log_start(log)
     saved = decode_state(start.state.state)
     if saved.observed is None or not can_be_rebuilt(saved, _carried_events(log)):
         raise _saved_state_error(log)
@@ -134,13 +134,13 @@ def _initial_state(log: EventLog) -> State:
 
 
 def _carried_events(log: EventLog) -> Iterator[Event]:
-    return (EVENT_READER.decode_event(stored.type, stored.line) for stored in log.carried_events())
+    return (EVENT_READER.decode_event(stored.type, stored.line) for stored in log.retained_old_events())
 
 
 def _saved_state_error(log: EventLog) -> CannotRedact:
     """The error for a log that begins with a State which cannot be rebuilt."""
-    begins = log.begins_after()
-    with log.store.reading() as connection:
+    begins = log.position_before_start()
+    with log.store.read_transaction() as connection:
         origin = read_fork_origin(connection, log.stream)
     if origin is None:
         return CannotRedact(
@@ -160,7 +160,7 @@ class _RedactedLog:
     def __init__(
         self, log: EventLog, saved: State, redactor: Redactor, after: int, carried: frozenset[int], last: int
     ) -> None:
-        self.beginning: Beginning | None = None
+        self.beginning: LogStartWithEvents | None = None
         self.head = EMPTY_HEAD
         self._log = log
         self._redactor = redactor
@@ -181,7 +181,7 @@ class _RedactedLog:
 
     def redacted_rows(self, progress: ProgressCallback | None) -> Iterator[bytes]:
         """Yield the file's lines for the events after the beginning. This also sets `beginning`."""
-        for stored in self._log.carried_events():
+        for stored in self._log.retained_old_events():
             payload = EVENT_READER.decode_event(stored.type, stored.line).payload
             self._append_to_chain(stored, decode_line(stored.line), self._redactor.redact_payload(payload))
         self.head = LogHead(self._begins, self.head.hash, self._state.at)
@@ -264,8 +264,8 @@ class _RedactedLog:
     def _redact_actor(self, actor: str) -> str:
         return actor if actor in _ACTORS else self._redactor.name(actor)
 
-    def _build_beginning(self) -> Beginning:
+    def _build_beginning(self) -> LogStartWithEvents:
         state = StateLine(
             at=self._state.at, format=FORMAT, position=self._after, state=encode_state(self._state)
         )
-        return Beginning(self.head, state.line, list(self._carried))
+        return LogStartWithEvents(self.head, state.canonical_line, list(self._carried))

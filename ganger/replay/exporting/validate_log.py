@@ -49,7 +49,7 @@ from ganger.domain.state.state import State
 from ganger.history.history import attempt_in
 from ganger.replay.decision_replayer import read_attempt
 from ganger.replay.replay import ArchivedLog
-from ganger.store.beginnings import Start
+from ganger.store.beginnings import LogStart
 from ganger.store.chain import StoredEvent
 from ganger.why.explaining.explain import explain
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
@@ -73,7 +73,7 @@ def validate_log(log: ArchivedLog, progress: ProgressCallback | None = None) -> 
             progress(stored.position)
 
 
-def _decode_start_state(start: Start) -> State:
+def _decode_start_state(start: LogStart) -> State:
     """The State at which a window begins. Raises CorruptLog if its parts contradict each other."""
     body = start.state.state
     try:

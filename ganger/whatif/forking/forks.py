@@ -10,7 +10,7 @@ from ganger.domain.state.state import State
 from ganger.history.history import decode_attempt
 from ganger.history.times.moments import Moment
 from ganger.replay.exporting.log_window import window_beginning_at
-from ganger.store.beginning_rows import Origin
+from ganger.store.beginning_rows import ForkOrigin
 from ganger.store.branch import Branch, BranchSnapshots
 from ganger.store.chain import LogHead
 from ganger.store.files.archive import export_log
@@ -121,7 +121,7 @@ def save_fork(fork: Fork, name: str) -> LogHead:
     position and hash. Raises StreamNotEmpty if the stream has events.
     """
     branch = fork.branch
-    origin = Origin(branch.trunk.stream, branch.base.position, branch.base.hash)
+    origin = ForkOrigin(branch.trunk.stream, branch.base.position, branch.base.hash)
     with SpooledTemporaryFile(max_size=_MAX_IN_MEMORY_BYTES) as file:
         out = cast(BinaryIO, file)
         export_log(branch, out, beginning=window_beginning_at(fork.cluster, branch.base.position))

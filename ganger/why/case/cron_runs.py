@@ -37,7 +37,7 @@ def may_miss_runs(case: Case) -> bool:
 def _recorded_until(case: Case) -> int:
     """The last moment at which the log would have had a new run."""
     log, resource = case.cluster.log, CronJobReader.declared.kind.resource
-    recorded = log.recorded_until()
+    recorded = log.last_recorder_commit_time()
     gaps = (each.gap for each in gaps_between(log, case.now, case.now))
     unwatched = (gap.since for gap in gaps if resource in gap.kinds)
     return min(case.now, max(recorded or 0, case.state.at), *unwatched)

@@ -231,7 +231,7 @@ class PastCluster:
         record = record_of(last.state, kind.name, key)
         assert record is not None, "a deleted object existed before"
         attempt = last.deciding_attempt(kind, record)
-        carried = self.cluster.log.begins_after()
+        carried = self.cluster.log.position_before_start()
         if attempt is not None and isinstance(record, Group) and attempt.position > carried:
             last = self._cluster_before(_batch_positions(self.cluster, attempt.position).stop)
         at = LogMoment(position=self.state.position, time=rfc3339_micro(self.now))
@@ -251,7 +251,7 @@ class PastCluster:
         ):
             text = f'cannot tell whether {kind.name} "{name}" exists: {kind.plural} could not be read'
         if self.state.observed is None:
-            begins, ends = self.cluster.log.begins_after(), self.state.position
+            begins, ends = self.cluster.log.position_before_start(), self.state.position
             covered = f"which begins after position {begins}" if begins else f"up to position {ends}"
             text += f": not in the log, {covered}"
         text += "".join(f"; {hint}" for hint in self._not_found_hints(kind, key))

@@ -76,7 +76,7 @@ def find_disagreements(
             f"cluster {cluster.log.stream!r} has no other scheduler to compare with: use a cluster of"
             " `ganger record`, or `ganger disagreements` with -f or --context"
         )
-    first = max(cluster.log.begins_after(), 0 if since is None else since.position)
+    first = max(cluster.log.position_before_start(), 0 if since is None else since.position)
     last = cluster.position if until is None else until.position
     items: list[SchedulerDisagreement] = []
     explained = 0
@@ -106,7 +106,7 @@ def _differing_advice(cluster: Cluster, first: int, last: int) -> Iterator[Advis
 
 def _advice_surviving_prune(cluster: Cluster, first: int) -> Iterator[Advised]:
     """The differences whose State was pruned, and which ganger still finds on the first State of the log."""
-    begins = cluster.log.begins_after()
+    begins = cluster.log.position_before_start()
     if first > begins:
         return
     logged = map(decode_advice, cluster.log.history(DIFFERING_ADVICE))

@@ -104,7 +104,9 @@ class Excerpt:
         log, kind = self.cluster.log, find_kind(self.ref.kind)
         if kind is not None:
             return stored_events_of(log, kind, self.ref.key, after=after, until=last, limit=limit)
-        found = {event.position: event for _, event in log.histories(self.subjects, until=last)}
+        found = {
+            event.position: event for _, event in log.events_with_their_subject(self.subjects, until=last)
+        }
         return (found[position] for position in sorted(found) if position > after)
 
     def gaps(self) -> list[HistoryEntry]:

@@ -88,7 +88,7 @@ def _objects_named_after(cluster: Cluster, job: Ref) -> Iterator[_OwnedObject]:
         for key in log.search_object_keys(kind, part, page=PAGE)
         if key.startswith(f"{job.namespace}/")
     ]
-    for subject, stored in log.histories(subjects, until=log.head().position):
+    for subject, stored in log.events_with_their_subject(subjects, until=log.head().position):
         if stored.type in (f"{subject.partition('/')[0]}Added", ObjectObserved.__name__):
             added = EVENT_READER.decode_event(stored.type, stored.line).payload
             assert isinstance(added, PodAdded | Added | ObjectObserved)

@@ -37,7 +37,7 @@ class PastJob:
             if cluster.is_observed and is_snapshot_without_history(cluster.state)
             else None
         )
-        self.titles, self.first_state = GroupTitles(cluster), cluster.log.begins_after()
+        self.titles, self.first_state = GroupTitles(cluster), cluster.log.position_before_start()
         self._state: State | None = None
         self._findings: dict[int, list[Finding]] = {}
         self._causes: dict[Hashable, Finding | None] = {}

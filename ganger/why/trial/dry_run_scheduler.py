@@ -208,7 +208,7 @@ class DryRunScheduler:
             return self._refuses(self._without_later_nodes(state, refusal))
         seen = self._states_at_refusal(state, refusal)
         answer = next(map(self._refuses, seen), None)
-        if answer is None and refusal.position < self.cluster.log.begins_after():
+        if answer is None and refusal.position < self.cluster.log.position_before_start():
             return self._last_advice_refuses(state)
         return answer or any(self._may_be_tried(then) and self._refuses(then) for then in seen) or answer
 
@@ -256,7 +256,7 @@ class DryRunScheduler:
         """
         entity, cluster, log = self._entity_in(state), self.cluster, self.cluster.log
         changed = entity is None or state.queue.is_woken(entity)
-        begins = log.begins_after()
+        begins = log.position_before_start()
         if not changed:
             yield state
         elif refusal.position >= begins:

@@ -198,7 +198,7 @@ def _check_job(many: ManyJobs, case: Case, before: JobWithCause | None) -> JobWi
 
 
 def _changes_in(log: EventLog, after: int, until: int) -> _ChangesSince:
-    if after <= log.begins_after() or not 0 <= until - after <= _MAX_EVENTS:
+    if after <= log.position_before_start() or not 0 <= until - after <= _MAX_EVENTS:
         return _ChangesSince(everything=True)
     changes = _ChangesSince()
     for stored in log.read(after, until):

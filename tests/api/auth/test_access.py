@@ -14,7 +14,7 @@ from starlette.types import Message
 
 from ganger.api.app import create_app
 from ganger.api.auth.guard import RECHECK_US
-from ganger.api.auth.rules import OPEN_PATHS, READ_ONLY_POSTS, access_rules
+from ganger.api.auth.rules import OPEN_PATHS, READ_ONLY_POSTS, access_rules_by_route
 from ganger.store.errors import StoreError
 from support.objects.build import node, pod
 from support.running.api_world import GANGER_V1, NODES, PODS, Api
@@ -37,7 +37,7 @@ def _example_path(path: str) -> str:
 
 
 def test_every_guarded_route_has_an_access_rule(api: Api) -> None:
-    missing = {" ".join(route) for route in _guarded_routes(api)} - access_rules().keys()
+    missing = {" ".join(route) for route in _guarded_routes(api)} - access_rules_by_route().keys()
     assert not missing, "add them to api/auth/rules.py and docs/access.md"
 
 

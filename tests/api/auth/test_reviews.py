@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from ganger.api.access import AccessPolicy
-from ganger.api.auth.policy_setup import open_access_policy
+from ganger.api.auth.policy_setup import access_policy_from_options
 from ganger.api.auth.reviews import ACCESS_REVIEWS, CACHE_TTL_US, TOKEN_REVIEWS, KubernetesAuthority, TtlCache
 from ganger.api.auth.server_options import ServerOptions
 from ganger.sources.api_server.errors import ClusterError
@@ -142,7 +142,7 @@ def test_token_without_the_configured_audience_returns_401(
     options = ServerOptions(
         host="", port=0, auth="kubernetes", kubeconfig=kubeconfig, token_audiences=("ganger",)
     )
-    with open_access_policy(options, "default") as api.app.state.policy:
+    with access_policy_from_options(options, "default") as api.app.state.policy:
         assert api.client.get(PODS).status_code == code
     reviews = [json.loads(each.body)["spec"] for each in kubernetes.requests]
     assert {"token": token_of("ada"), "audiences": ["ganger"]} in reviews

@@ -3,7 +3,7 @@ from typing import Any
 
 import pytest
 
-from ganger.api.kubernetes.resource import all_resources
+from ganger.api.kubernetes.resource import stored_and_event_resources
 from ganger.tables.printer_columns import build_table
 from ganger.tables.table_facts import TableFacts
 from support.objects.build import composite, group, node, pod
@@ -104,7 +104,7 @@ def test_table_response_has_the_expected_cells_for_each_kind(full: Api, path: st
 
 
 def test_every_kind_has_columns() -> None:
-    for resource in all_resources():
+    for resource in stored_and_event_resources():
         assert build_table(resource.kind.name, (), TableFacts(now=0)).headers
 
 

@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 from ganger.api.clusters import Clusters, ServedCluster
 from ganger.api.kubernetes.listing import Selection, list_objects, parse_field_selector, parse_label_selector
 from ganger.api.kubernetes.resource import Resource, stored_resources
-from ganger.api.kubernetes.watch_stream import Broadcast, Watch, watch_event_lines
-from ganger.api.log_stream import Tail
+from ganger.api.kubernetes.watch_stream import Watch, WatchBroadcaster, watch_event_lines
+from ganger.api.log_stream import LogGrowthWaiter
 from ganger.domain.kube.kinds import KINDS, POD
 from ganger.domain.log.upcasters import encode_event_for_append
 from ganger.domain.state.conditions import with_current_condition
@@ -202,7 +202,7 @@ def test_watch_from_a_compacted_version_streams_a_410_error(
     hasty: Api, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     hasty.post(NODES, node("n"), node("m"), node("o"))
-    monkeypatch.setattr(EventLog, "begins_after", lambda self: 2)
+    monkeypatch.setattr(EventLog, "position_before_start", lambda self: 2)
     (line,) = _watch_events(hasty, f"{NODES}?watch=true&resourceVersion=1")
     assert (line["type"], line["object"]["code"]) == ("ERROR", 410)
     assert line["object"]["message"] == "too old resource version: 1 (2)"
@@ -279,7 +279,7 @@ class Live:
     def __init__(self, store: Store) -> None:
         self.clusters = Clusters(store, "default", clock=SystemClock, work=False)
         self.served: ServedCluster = self.clusters.open("default")
-        self.broadcast: Broadcast = self.served.broadcast
+        self.broadcast: WatchBroadcaster = self.served.broadcast
 
     async def add(self, *names: str) -> None:
         await asyncio.to_thread(self.served.cluster.apply, [node(name) for name in names])
@@ -489,7 +489,7 @@ def test_list_followed_by_watch_yields_same_objects_as_a_later_list(
     monkeypatch.setattr("ganger.api.kubernetes.watch_stream.BOOKMARK_S", 0.0)
     log = new_log()
     cluster = _stored_cluster(log.store, log, memory_cluster)
-    broadcast = Broadcast(cluster, Tail(log.store, log.stream))
+    broadcast = WatchBroadcaster(cluster, LogGrowthWaiter(log.store, log.stream))
     begin, end = data.draw(st.integers(0, len(memory_cluster.events))), len(memory_cluster.events)
     before, now = cluster.state_at(begin), cluster.state_at(end)
     for selection in data.draw(st.lists(st.sampled_from(SELECTIONS), min_size=1, max_size=3)):

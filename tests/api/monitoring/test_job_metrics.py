@@ -165,10 +165,10 @@ def test_low_priority_check_sleeps_only_while_other_threads_use_cpu(others_s, sl
         sleep=clock.slept.append,
     )
     monkeypatch.setattr(low_priority, "time", times)
-    priority = low_priority.LowPriority()
+    priority = low_priority.ThreadThrottle()
     for _ in range(10):
         clock.now, clock.others = clock.now + 0.0015, clock.others + others_s
-        priority.yield_cpu()
+        priority.sleep_if_others_busy()
     assert len(clock.slept) == sleeps
 
 

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from ganger.api.pages.job_list import JOBS_PER_PAGE, _Row
+from ganger.api.pages.job_list import JOBS_PER_PAGE, _JobListRow
 from ganger.domain.findings.finding import Effect, Stage
 from ganger.domain.findings.shown import ShownFinding
 from ganger.domain.kube.times import SECOND
@@ -81,7 +81,7 @@ def test_row_cause_includes_the_next_clause_if_one_ends_in_a_colon() -> None:
         said=None,
         agrees=None,
     )
-    assert _Row(None, 0, 0, cause).first_fact == "a Pod is refused: all are in use: 8 by this job"
+    assert _JobListRow(None, 0, 0, cause).first_fact == "a Pod is refused: all are in use: 8 by this job"
 
 
 def test_node_list_marks_nodes_not_ready_tainted_open_or_cordoned(api: Api) -> None:

@@ -11,7 +11,7 @@ from uuid import uuid4
 import pytest
 from playwright.sync_api import Browser, Page, Request, Route, expect
 
-from ganger.api.pages.frame import followed_subjects
+from ganger.api.pages.frame import subjects_for_live_updates
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log.events import NotWatched
 from ganger.record.writer import RecordWriter
@@ -202,10 +202,10 @@ def test_pod_page_subscribes_to_its_ancestor_groups_even_if_missing(api: Api) ->
     tree = [middle, *group_with_pods("g", cpus=[], min_count=1, parent="middle")]
     api.served.cluster.apply([*tree, pod("a", group="g"), pod("b", group="none")])
     state = api.served.cluster.state
-    assert followed_subjects(state, POD, "default/a") == (
+    assert subjects_for_live_updates(state, POD, "default/a") == (
         "Pod/default/a",
         "PodGroup/default/g",
         "CompositePodGroup/default/middle",
         "CompositePodGroup/default/root",
     )
-    assert followed_subjects(state, POD, "default/b") == ("Pod/default/b", "PodGroup/default/none")
+    assert subjects_for_live_updates(state, POD, "default/b") == ("Pod/default/b", "PodGroup/default/none")

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ganger.api.pages.bars import BarChart, BarPeriod, BarRow
-from ganger.api.pages.formatting import mark_up_times, shorten_gpu_amounts
+from ganger.api.pages.formatting import shorten_gpu_amounts, wrap_times_in_html
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
 from support.objects.build import group, node, pod
@@ -140,7 +140,7 @@ def test_with_gpus_abbreviates_only_the_nvidia_com_gpu_resource() -> None:
 
 
 def test_with_times_leaves_an_invalid_timestamp_unchanged() -> None:
-    assert mark_up_times("at 2026-13-45T00:00:00Z").striptags() == "at 2026-13-45T00:00:00Z"
+    assert wrap_times_in_html("at 2026-13-45T00:00:00Z").striptags() == "at 2026-13-45T00:00:00Z"
 
 
 @given(st.integers(-50, 150), st.none() | st.integers(0, 200), st.integers(0, 100))

@@ -15,7 +15,7 @@ from starlette.types import Message
 
 from ganger.api.errors import TooManyRequests
 from ganger.api.pages import frame
-from ganger.api.pages.formatting import format_short_time, mark_up_times, shorten_gpu_amounts
+from ganger.api.pages.formatting import format_short_time, shorten_gpu_amounts, wrap_times_in_html
 from ganger.api.pages.routes import ROWS_PER_PAGE
 from ganger.domain.describing.figures import format_subject
 from ganger.domain.findings.phrase import Audience, Ref
@@ -217,7 +217,7 @@ def _is_shown(shown: str, text: str) -> bool:
         text,
         format_subject(text),
         format_short_time(text),
-        mark_up_times(text).striptags(),
+        wrap_times_in_html(text).striptags(),
         shorten_gpu_amounts(text),
     ]
     forms += [text.rpartition("/")[2]] if re.fullmatch(r"\w*PodGroup/[^ /]+/[^ /]+", text) else []

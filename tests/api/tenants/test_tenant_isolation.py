@@ -14,7 +14,7 @@ from fastapi.testclient import TestClient
 from starlette.types import Receive, Scope, Send
 
 from ganger.api.access import ACCESS_KEY, UserAccess
-from ganger.api.log_stream import Tail
+from ganger.api.log_stream import LogGrowthWaiter
 from ganger.api.tenants.answers import TenantFilter
 from ganger.api.tenants.common_words import WORD, is_common_word
 from ganger.domain.kube.kinds import find_kind, kind_named
@@ -328,11 +328,11 @@ def test_tenant_filter_leaves_labels_named_like_object_fields_unchanged(
 def test_tenant_log_stream_has_every_position_but_no_foreign_name(
     api: Api, monkeypatch: pytest.MonkeyPatch, accept: str
 ) -> None:
-    async def end(tail: Tail, *_: object) -> None:
+    async def end(tail: LogGrowthWaiter, *_: object) -> None:
         tail.close()
 
     head = simulate(api)[-1]
-    monkeypatch.setattr(Tail, "wait", end)
+    monkeypatch.setattr(LogGrowthWaiter, "wait", end)
     text = api.client.get(f"{GANGER_V1}/log?limit=1000", headers=READER | {"Accept": accept}).text
     assert not secrets_of(api).search(text)
     assert re.findall(r'"position":(\d+)', text) == [str(each + 1) for each in range(head)]

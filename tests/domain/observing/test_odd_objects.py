@@ -9,7 +9,7 @@ from ganger.domain.kube.resources import parse_amounts
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state import stored_manifests
 from ganger.store.engine import Store
-from ganger.store.recorder_pages import RecorderPages
+from ganger.store.recorder_pages import RecorderResumeState
 from ganger.why.question import why
 from support.objects.build import Manifest, node, pod
 from support.running.advising import Advising, refused
@@ -94,6 +94,6 @@ def test_event_about_pod_of_another_namespace_is_ignored(
 @pytest.mark.parametrize("field", ["message", "note", "reportingComponent", "uid"])
 def test_recorder_state_stays_small_after_event_with_huge_field(sqlite_store: Store, field: str) -> None:
     Advising(sqlite_store, _event("default", "default", **{field: "x" * 100_000}))
-    pages = RecorderPages(sqlite_store, "default")
-    pages.take_over()
-    assert sum(map(len, pages.read())) < 6_000
+    pages = RecorderResumeState(sqlite_store, "default")
+    pages.fence_earlier_recorders()
+    assert sum(map(len, pages.read_pages())) < 6_000

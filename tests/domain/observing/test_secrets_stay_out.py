@@ -109,7 +109,7 @@ def _secrets_in_record(path: Path, keep: Keep) -> set[str]:
         unread = [each.payload.key for each in events if isinstance(each.payload, NotUnderstood)]
         assert unread == ["a/type", "a/value"]
         parts = [each.line for each in log.read()]
-        with store.reading() as connection:
+        with store.read_transaction() as connection:
             for table in (tables.snapshots, tables.recorder_pages):
                 bodies = [body for body in connection.execute(select(table.c.body)).scalars() if body]
                 assert bodies

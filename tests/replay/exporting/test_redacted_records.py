@@ -40,8 +40,8 @@ def _check_prunes(cluster: Cluster, *, step: int) -> None:
         prune(cluster, cut)
         for after in (0, last):
             shared = _redacted_copy(cluster, f"cut-{cut}-{after}", codes, after)
-            begins = shared.log.begins_after()
-            assert begins == (after or cluster.log.begins_after())
+            begins = shared.log.position_before_start()
+            assert begins == (after or cluster.log.position_before_start())
             assert encode_state(shared.state_at(begins)) == encode_state(whole.state_at(begins))
             assert replay(StoredLog(shared.log)).same
 
@@ -76,7 +76,7 @@ def test_state_cannot_be_rebuilt_if_any_carried_event_is_missing(sqlite_store: S
     record = Advising(sqlite_store, node("n1"), pod("a"))
     record.see(bound(pod("a"), "n1"))
     log, state = record.cluster.log, record.cluster.state
-    stored = log.read_positions(carried_positions(log, state))
+    stored = log.events_at_positions(carried_positions(log, state))
     events = [EVENT_READER.decode_event(each.type, each.line) for each in stored if each.type != "Advised"]
     assert can_be_rebuilt(state, events)
     for missing in events:

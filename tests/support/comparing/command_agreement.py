@@ -67,7 +67,9 @@ def metrics_of(cluster: Cluster) -> Counter[str]:
     metrics = JobMetrics([cluster])
     metrics.patience_s = 120
     found = Counter[str]()
-    for family in text_string_to_metric_families(asyncio.run(metrics.text(lambda *_: True)).decode()):
+    for family in text_string_to_metric_families(
+        asyncio.run(metrics.prometheus_text(lambda *_: True)).decode()
+    ):
         for sample in family.samples:
             found[sample.name] += sample.value
     return found

@@ -10,7 +10,7 @@ from fastapi.testclient import TestClient
 from ganger.api.access import AccessPolicy
 from ganger.api.app import create_app
 from ganger.api.clusters import Clusters, ServedCluster
-from ganger.api.concurrency_limits import AllSlots
+from ganger.api.concurrency_limits import ServerConcurrencyLimits
 from ganger.store.engine import Store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cycle_worker import Worker
@@ -65,7 +65,7 @@ def application(clusters: Clusters, name: str = "") -> FastAPI:
     app = _app(name)
     app.state.clusters = clusters
     app.state.policy = AccessPolicy()
-    app.state.slots = AllSlots()
+    app.state.slots = ServerConcurrencyLimits()
     return app
 
 

@@ -12,6 +12,6 @@ def current_lease(store: Store, stream: str) -> Lease | None:
     query = select(streams.c.name, streams.c.lease_holder, streams.c.lease_epoch).where(
         streams.c.name == stream, streams.c.lease_holder.is_not(None)
     )
-    with store.reading() as connection:
+    with store.read_transaction() as connection:
         row = connection.execute(query).one_or_none()
     return None if row is None else Lease(*row)

@@ -10,7 +10,7 @@ from support.paths import REPO
 def down_and_up(store: Store, revision: str) -> None:
     """Downgrade to `revision`, then upgrade again."""
     config = Config(REPO / "alembic.ini")
-    with store.writing() as connection:
+    with store.write_transaction() as connection:
         config.attributes["connection"] = connection
         command.downgrade(config, revision)
         command.upgrade(config, "head")

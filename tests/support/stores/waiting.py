@@ -25,7 +25,7 @@ class Subscriber:
         """Wait until the stream has reached `position`; False if it does not."""
         deadline = time.monotonic() + timeout_s
         with self._changed:
-            while self._store.change_feed.position(self._stream) < position:
+            while self._store.change_feed.last_reported_position(self._stream) < position:
                 if not self._changed.wait(deadline - time.monotonic()):
                     return False
         return True

@@ -178,10 +178,10 @@ def test_prune_preserves_current_objects_and_redaction_removes_all_names(tmp_pat
         before = encode_state(cluster.state)
         assert prune(cluster, cluster.state.position).removed
         assert encode_state(Cluster.open(cluster.log.store, "observed", clock=cluster.clock).state) == before
-        assert not any(b"zzold" in each.line for each in cluster.log.carried_events())
+        assert not any(b"zzold" in each.line for each in cluster.log.retained_old_events())
         redacted = redacted_copy(cluster)
         bodies = [each.body for objects in redacted.state.read_objects.values() for each in objects.values()]
-        lines = [each.line for each in (*redacted.log.carried_events(), *redacted.log.read())]
+        lines = [each.line for each in (*redacted.log.retained_old_events(), *redacted.log.read())]
         assert not re.findall(rb"(?i)zz\w*|10\.9\.8\.7", b"".join([*bodies, *lines]))
         (hidden,) = redacted.state.pods.values()
         assert stored_trouble_status(redacted.state, hidden)
