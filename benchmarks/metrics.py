@@ -13,7 +13,7 @@ from ganger.sources.reading.files import ReadTally, open_file_source
 from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.store.engine import open_store
 from ganger.why.waiting.by_cause import JobsByCause
-from ganger.why.waiting.overview import overview_at
+from ganger.why.waiting.overview import unstarted_jobs_overview
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 
@@ -34,7 +34,7 @@ def measure() -> list[Row]:
                         _add(cluster, kind, namespace, f"new-{next(numbers)}")
                     by_cause.refresh_jobs()
 
-                return 1 / median_ratio(scrape, lambda: overview_at(cluster, None, None))
+                return 1 / median_ratio(scrape, lambda: unstarted_jobs_overview(cluster, None, None))
 
             return [
                 Row("P71", "metrics by cause, no change", "`why -A`", cost(""), THE_COST),

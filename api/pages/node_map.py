@@ -12,10 +12,10 @@ from ganger.domain.findings.phrase import Ref
 from ganger.history.group_titles import GroupTitles
 from ganger.why.answer.explanation import Explanation
 from ganger.why.case.case import Case
-from ganger.why.case.planned_pods import planned_job
+from ganger.why.case.planned_pods import plan_job_with_all_pods
 from ganger.why.explaining.map_of_nodes import build_node_map
 from ganger.why.explaining.map_parts import MappedDomain, MappedNode, NodeFit, NodeMap
-from ganger.why.explaining.topology_domains import kind_of_domain
+from ganger.why.explaining.topology_domains import domain_noun
 from ganger.worker.cluster import Cluster
 
 FEW_NODES: Final = 16
@@ -80,8 +80,11 @@ def _fit_map_for_uncreated_pods(case: Case, explanation: Explanation) -> NodeMap
     """Map how the job's uncreated Pods would fit; None if it has started, or none are known."""
     if explanation.started:
         return None
-    case = case.for_its_scheduler()
-    if not any(role.number for role in case.job.missing) or (plan := planned_job(case)).entity is None:
+    case = case.with_foreign_pods_queued()
+    if (
+        not any(role.number for role in case.job.missing)
+        or (plan := plan_job_with_all_pods(case)).entity is None
+    ):
         return None
     ref = Ref.parse(plan.entity.name)
     about = ObjectRef(kind=ref.kind, namespace=ref.namespace, name=ref.name, uid="")
@@ -117,7 +120,7 @@ def map_template_values(found: NodeMap) -> dict[str, object]:
     folded = list(_truncate_racks(rest, MAX_NODES - _node_count(shown)))
     return {
         "map": found,
-        "word": kind_of_domain(found.label or ""),
+        "word": domain_noun(found.label or ""),
         "large": len(nodes) <= FEW_NODES,
         "counts": [(finding, counts[finding]) for finding in NodeFit if counts[finding]],
         "ruled_out": ruled_out.most_common(_MAX_REASONS),

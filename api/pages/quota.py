@@ -12,7 +12,7 @@ from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame, page_router
 from ganger.api.pages.paging import paginate
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import copy_of_state_as_of
-from ganger.why.quota.listing import FEW_JOBS, QuotaQueue, with_depths
+from ganger.why.quota.listing import FEW_JOBS, QuotaQueue, queues_with_tree_depth
 from ganger.why.quota.tree import build_quota_listing, filter_listing
 
 QUEUES_PER_PAGE: Final = 25
@@ -44,7 +44,7 @@ def quota(request: Request, served: ExistingCluster, query: Annotated[_Query, Qu
     found = filter_listing(
         every, sees=None if page.sees_all else make_visibility_predicate(request), queue=query.queue
     )
-    queues, pages = paginate(list(with_depths(found.queues)), query.after, QUEUES_PER_PAGE)
+    queues, pages = paginate(list(queues_with_tree_depth(found.queues)), query.after, QUEUES_PER_PAGE)
     return page.render(
         "quota.html",
         title="Quota",

@@ -21,7 +21,7 @@ from ganger.history.history import HistoryEntry
 from ganger.tables.unsafe_characters import replace_unsafe_characters
 from ganger.why.answer import detail_lines
 from ganger.why.answer import headline as answer
-from ganger.why.answer.wait_lines import describe_retry_triggers, describe_wait
+from ganger.why.answer.wait_lines import describe_retry_triggers, describe_wait_time_and_attempts
 
 STATIC: Final = Path(__file__).with_name("static")
 SCRIPTS: Final = sorted(path.name for path in STATIC.glob("*.js"))
@@ -72,9 +72,9 @@ _environment.filters |= {
     "other_findings": answer.secondary_findings,
     "no_help": answer.no_remedy_message,
     "pod_counts": answer.format_pod_counts,
-    "quotes": answer.quotes_with_opinions,
+    "quotes": answer.agreement_text_by_quote,
     "warnings_beside": answer.unquoted_warnings,
-    "result": answer.describe_test_result,
+    "result": answer.describe_remedy_test_result,
     "stages": build_stage_row,
     "subject": _subject_title,
     "page": paginate,
@@ -88,7 +88,7 @@ _environment.filters |= {
     "quota_bar": quota_bar_parts,
     "breakable": _insert_word_breaks,
     "tried_when": describe_retry_triggers,
-    "waiting": describe_wait,
+    "waiting": describe_wait_time_and_attempts,
     "what_happened": _event_summary_text,
     "whole_times": formatting.wrap_times_in_html,
 }

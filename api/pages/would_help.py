@@ -31,7 +31,7 @@ from ganger.whatif.forking.job_timelines import JobCourse, StartInFork
 from ganger.whatif.remedy_simulation import AffectedJob, TriedHelp, proved_remedies_by_name
 from ganger.why.answer.explanation import Explanation
 from ganger.why.answer.headline import headline_of, remedies_of
-from ganger.why.help_cache import HelpQuestion, change_names
+from ganger.why.help_cache import HelpQuestion, url_names_of_changes
 from ganger.why.question import why
 
 router = page_router()
@@ -49,7 +49,7 @@ async def render_remedies_part(
 
     def search_remedies() -> dict[str, object]:
         sees = make_visibility_predicate(request)
-        found = served.help.why(question, partial(has_disconnected, request), sees=sees)
+        found = served.help.explain_with_remedies(question, partial(has_disconnected, request), sees=sees)
         linked = [
             name for name, each in proved_remedies_by_name(found, sees).items() if each.kind != WAIT_FOR_JOBS
         ]
@@ -67,7 +67,7 @@ def remedies_template_values(
     The search can find another outlook than the count that is `shown`. Then its headline replaces that one.
     """
     remedies = remedies_of(answer)
-    names = (name if name in linked else "" for name in change_names(remedies))
+    names = (name if name in linked else "" for name in url_names_of_changes(remedies))
     listed = list(zip(remedies, names, strict=True))
     return {
         "answer": answer,

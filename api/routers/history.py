@@ -145,9 +145,9 @@ def _history_selection_from_query(cluster: Cluster, ref: Ref, query: HistoryQuer
     check_not_future(cluster, query.after, "after")
     check_event_types(query.type)
     field, end = pick_aliased_parameter("until", query.until, "at", query.at)
-    since = ExcerptBound.of(query.since, parse_time(cluster, "since", query.since))
+    since = ExcerptBound.from_text(query.since, parse_time(cluster, "since", query.since))
     return Excerpt(
-        cluster, ref, since, ExcerptBound.of(end, parse_time(cluster, field, end)), query.uid
+        cluster, ref, since, ExcerptBound.from_text(end, parse_time(cluster, field, end)), query.uid
     ).require_existing()
 
 

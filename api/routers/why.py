@@ -26,7 +26,7 @@ from ganger.why.answer.explanation import LEVELS, Brief, Explanation, explanatio
 from ganger.why.case.case import Case
 from ganger.why.help_cache import HelpQuestion, server_search_budget
 from ganger.why.question import why, why_job
-from ganger.why.waiting.overview import overview_at
+from ganger.why.waiting.overview import unstarted_jobs_overview
 from ganger.why.waiting.overview_items import UnstartedJobs
 from ganger.worker.cluster import Cluster
 
@@ -159,7 +159,7 @@ def _object_explanation_response(
         make_visibility_predicate(request),
     )
     if deadline is None and question.at is not None:
-        explanation = served.help.why(question, unwanted, level, sees).explanation
+        explanation = served.help.explain_with_remedies(question, unwanted, level, sees).explanation
     else:
         kind, key, at = question
         position, now = at or (None, None)
@@ -192,7 +192,7 @@ def visible_unstarted_jobs(
     within_s: float | None = None,
 ) -> UnstartedJobs:
     """The jobs that have not started, as far as the user sees them and they are checked `within_s`."""
-    jobs = overview_at(
+    jobs = unstarted_jobs_overview(
         cluster, at, namespace, make_visibility_predicate(request.scope), on_started, within_s=within_s
     )
     if namespace is None and not user_access_of(request).sees_all:

@@ -13,7 +13,7 @@ from ganger.domain.kube.taints import CORDON_KEY, PREFER_NO_SCHEDULE
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.why.case.case import Case
-from ganger.why.case.job_gpus import gpu_counts_for, total_gpus_of_pods
+from ganger.why.case.job_gpus import gpu_counter_for, total_gpus_of_pods
 from ganger.worker.cluster import Cluster
 
 NOT_READY, CORDONED, TAINTED, OPEN = STATES = ("NotReady", "cordoned", "tainted", "open")
@@ -54,7 +54,7 @@ def gpu_use_of_nodes(cluster: Cluster, state: State, now: int) -> list[NodeUse]:
     for pod in state.pods.values():
         if pod.node is not None and not pod.terminal:
             on_node[pod.node].append(pod)
-    records, counts, uses = state.node_records, gpu_counts_for(state), []
+    records, counts, uses = state.node_records, gpu_counter_for(state), []
     manifests = cluster.manifests_at([each.manifest for each in records.values()])
     for name in sorted(records):
         facts, used, cards = state.nodes.facts(name), state.nodes.used(name), counts.of_node(name)

@@ -78,7 +78,12 @@ def _facts_by_group(state: "State", kind: Kind, keys: Collection[str], now: int)
     from ganger.domain.describing.figures import VerdictKind
     from ganger.domain.describing.queue_listing import BINDING
     from ganger.domain.state.queue import Lane
-    from ganger.why.explaining.question import Question, ended_pods_by_group, group_verdict, quorum_part
+    from ganger.why.explaining.question import (
+        Question,
+        build_quorum,
+        count_ended_pods_by_group,
+        group_verdict,
+    )
 
     question = Question(state, now, None, None)
     ended: Counter[str | None] | None = None
@@ -90,12 +95,12 @@ def _facts_by_group(state: "State", kind: Kind, keys: Collection[str], now: int)
             continue
         entity = state.entity_of_group(kind.name, key)
         if entity is None and ended is None:
-            ended = ended_pods_by_group(state)
+            ended = count_ended_pods_by_group(state)
         verdict = group_verdict(question, group, entity, ended or Counter())
         lane = None if entity is None else state.queue.lane_of(entity, now).value
         if entity is None and group.foreign and verdict is VerdictKind.GATED:
             lane = Lane.GATED.value
         elif entity is None and binding and not binding.isdisjoint(state.leaf_group_keys(kind.name, key)):
             lane = BINDING
-        facts[key] = group_facts(quorum_part(question, group), verdict, lane)
+        facts[key] = group_facts(build_quorum(question, group), verdict, lane)
     return facts

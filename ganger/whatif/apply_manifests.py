@@ -26,7 +26,7 @@ from ganger.domain.workloads.validation.updates import validate_update
 from ganger.whatif.applied_gangs import apply_pod_group, is_third_party_pod_group
 from ganger.whatif.manifest_checks import validate_submitted_manifest
 from ganger.whatif.unknown_kinds import is_unknown_job
-from ganger.why.trial.editing import read_kind_edit_events, read_kind_for, ref_of
+from ganger.why.trial.editing import events_for_read_only_edit, read_only_kind_of_manifest, ref_from_manifest
 from ganger.why.trial.trial import Trial
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
@@ -57,13 +57,13 @@ def apply_to_fork(
         [
             each
             for each in named
-            if read_kind_for(each, readers) is None and not is_third_party_pod_group(each)
+            if read_only_kind_of_manifest(each, readers) is None and not is_third_party_pod_group(each)
         ]
     )
     for manifest in named:
         if is_third_party_pod_group(manifest):
             outcomes.append(apply_pod_group(cluster, manifest))
-        elif (declared := read_kind_for(manifest, readers)) is not None:
+        elif (declared := read_only_kind_of_manifest(manifest, readers)) is not None:
             outcomes.append(
                 _apply_read_only_kind(cluster, declared, manifest, _subject_of(manifest) in accepted)
             )
@@ -143,7 +143,7 @@ def _with_server_defaults(cluster: Cluster, manifest: dict[str, Any]) -> dict[st
 def _apply_read_only_kind(
     cluster: Cluster, declared: ReadKind, manifest: dict[str, Any], is_accepted: bool
 ) -> RequestOutcome:
-    state, key = cluster.state, ref_of(declared, manifest).key
+    state, key = cluster.state, ref_from_manifest(declared, manifest).key
     existing = state.read_objects.get(declared.name, {}).get(key)
     if declared.kind.group == "batch":
         raise_if_invalid(
@@ -157,7 +157,7 @@ def _apply_read_only_kind(
     )
     uid = Trial(cluster, state, cluster.clock.now()).new_uid()
     cluster.append(
-        read_kind_edit_events(state, cluster.manifests_at, declared, PutObject(wanted), uid), actor=USER
+        events_for_read_only_edit(state, cluster.manifests_at, declared, PutObject(wanted), uid), actor=USER
     )
     change: Change = "created" if existing is None else "configured"
     ignored = unknown_field_warnings(manifest, readers_in(state))

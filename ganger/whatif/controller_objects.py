@@ -18,7 +18,7 @@ from ganger.domain.workloads.controllers.gangs import make_pod_group, with_inque
 from ganger.domain.workloads.gang_systems.registry import adapter_for_scheduler
 from ganger.domain.workloads.jobs.reader import PodRole
 from ganger.why.case.case import Case
-from ganger.why.case.planned_pods import own_gang_of, plan_new_pods
+from ganger.why.case.planned_pods import gang_declared_by_job, plan_new_pods
 from ganger.why.checks.runner import findings_of
 from ganger.why.trial.admitted_gangs import QueueAdditions
 from ganger.why.trial.as_observed import observed_events_for
@@ -52,7 +52,7 @@ def simulate_job_controller(
     job = {**(written or top.manifest)}
     job["metadata"] = job["metadata"] | {"name": top.ref.name, "namespace": top.ref.namespace, "uid": top.uid}
     groups: list[Manifest] = []
-    if (own := own_gang_of(top)) is not None and not case.job.groups:
+    if (own := gang_declared_by_job(top)) is not None and not case.job.groups:
         *groups, group = own.objects
         groups.append({**group, "spec": {**group["spec"], "priority": pods[0]["spec"]["priority"]}})
         pods = [{**pod, "spec": {**pod["spec"], **own.pod_spec}} for pod in pods]
@@ -86,7 +86,7 @@ def objects_for_pods(
     for objects in steps if is_checked and steps[0] != steps[1] else steps[:1]:
         events = [*before, *observed_events_for(case.trial(), [*groups, *objects, *gang.pods], owners)]
         if is_checked:
-            after = case.on_trial(case.trial().assume(events))
+            after = case.in_trial_state(case.trial().apply_events(events))
             findings = [each for each in findings_of(after) if _affects_queue_or_scheduling(each)]
             if any(each.needs_change for each in findings):
                 return ControllerObjects((), gang.doubt, findings, after)

@@ -12,7 +12,7 @@ from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.history.lookup.jobs import all_jobs
 from ganger.history.lookup.named_jobs import JobFinder
 from ganger.why.case.case import Case
-from ganger.why.case.kueue.stored import stored_workload
+from ganger.why.case.kueue.stored import stored_workload_manifest
 from ganger.why.trial.editing import job_deletion_events
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
@@ -56,7 +56,7 @@ def _delete_jobs(cluster: Cluster, jobs: Iterable[Ref]) -> list[RequestOutcome]:
 def _deletion_events(case: Case) -> Iterator[Payload]:
     """Yield the events that delete a job and its Kueue Workload, which releases its quota."""
     yield from job_deletion_events(case.job)
-    if (workload := stored_workload(case)) is not None:
+    if (workload := stored_workload_manifest(case)) is not None:
         metadata = workload["metadata"]
         key = f"{case.ref.namespace}/{metadata['name']}"
         yield ObjectGone(key=key, kind=KUEUE_WORKLOAD.name, uid=metadata.get("uid", ""))

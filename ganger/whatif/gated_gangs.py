@@ -59,6 +59,6 @@ def _describe_room(fork: Fork, subject: str) -> tuple[str, str]:
     group = fork.state.group_of(subject)
     assert group is not None
     scheduler = DryRunScheduler(fork.cluster, subject, fork.clock.now(), admitted=True)
-    opinion = scheduler.opinion_on(fork.state)
+    opinion = scheduler.decision_on(fork.state)
     unknown = unknown_room_reason(fork.cluster, fork.state, group, opinion)
-    return "" if unknown or opinion is None or opinion.refuses else opinion.room_text, unknown
+    return "" if unknown or opinion is None or opinion.refuses else opinion.fitting_pods_text, unknown

@@ -35,7 +35,7 @@ from ganger.why.case.case import Case
 from ganger.why.checks.registry import checks_of
 from ganger.why.checks.runner import findings_of
 from ganger.why.trial.as_observed import observed_events_for
-from ganger.why.trial.editing import read_kind_edit_events
+from ganger.why.trial.editing import events_for_read_only_edit
 from ganger.why.trial.planned_claims import PlannedClaims
 from ganger.why.trial.trial import Trial
 from ganger.worker.batch import RequestOutcome
@@ -96,7 +96,7 @@ def _apply_kueue_webhook(fork: Fork, job: RequestOutcome, has_passed: bool) -> N
         state, stored.manifest, written, readers_in(state), has_passed=has_passed
     )
     if labelled is not None:
-        edit = read_kind_edit_events(
+        edit = events_for_read_only_edit(
             state, fork.cluster.manifests_at, declared, PutObject(labelled), stored.uid
         )
         fork.cluster.append(edit, actor=USER)

@@ -12,7 +12,7 @@ from ganger.domain.kube.taints import NO_SCHEDULE
 from ganger.domain.log.envelope import USER
 from ganger.domain.nodes.plugins.node_unschedulable import CORDON
 from ganger.whatif.drain import active_pods_on_nodes, is_daemon_or_mirror_pod, replacement_pod_event
-from ganger.why.counterfactuals.more_nodes import become_new_node, driver_copy_edits
+from ganger.why.counterfactuals.more_nodes import driver_copy_edits, rewrite_as_new_node
 from ganger.why.trial.editing import apply_edit
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster, random_uid
@@ -66,7 +66,7 @@ def _add_node_copies(cluster: Cluster, wanted: NodeCopies) -> list[str]:
     free = (name for n in count(1) if (name := f"{model}-{n}") not in state.node_records)
     names = list(islice(free, wanted.number))
     for name in names:
-        apply_edit(batch, ChangeObject(NODE.name, model, partial(become_new_node, name, "")))
+        apply_edit(batch, ChangeObject(NODE.name, model, partial(rewrite_as_new_node, name, "")))
         for edit in driver_copy_edits(state, model, name):
             apply_edit(batch, edit)
     cluster.append(batch.payloads, actor=USER)

@@ -28,10 +28,10 @@ from ganger.whatif.forking.outcomes import WhatIfPart
 from ganger.whatif.whatif import strip_version_fields
 from ganger.why.answer.explanation import HelpfulChange
 from ganger.why.answer.headline import remedies_of
-from ganger.why.answer.shown_remedies import helpful_changes
-from ganger.why.counterfactuals.goal import goal_for
+from ganger.why.answer.shown_remedies import render_remedies
+from ganger.why.counterfactuals.goal import start_goal_for
 from ganger.why.counterfactuals.would_help import waiting_entity
-from ganger.why.help_cache import FoundHelp, HelpCache, HelpQuestion, SearchResultCache, change_names
+from ganger.why.help_cache import FoundHelp, HelpCache, HelpQuestion, SearchResultCache, url_names_of_changes
 from ganger.why.trial.trial import Trial
 from ganger.worker.cluster import Cluster
 
@@ -111,20 +111,21 @@ class RemedySimulator:
         unwanted: Callable[[], bool],
         sees: Callable[[str], bool] = always_visible,
     ) -> TriedHelp:
-        """The effects of the change `name`, one of `change_names`. Raises NotFound if it would not help.
+        """The effects of the change `name`, one of `url_names_of_changes`. Raises NotFound if it would not
+        help.
 
         The change is worded for a reader who `sees` only some subjects. Waiting changes nothing: its edits
         only stand for the end of other jobs.
         """
         cluster = self._help.cluster
-        helps = self._help.why(question, unwanted)
+        helps = self._help.explain_with_remedies(question, unwanted)
         explanation, proved = helps.explanation, proved_remedies_by_name(helps)
         subject = f"{explanation.object.kind}/{question.key}"
         if name not in proved:
             others = f"these do: {', '.join(proved)}" if proved else "no change was found"
             raise NotFound(f'change "{name}" does not help {format_subject(subject)} at this time; {others}')
         remedy, head = proved[name], cluster.log.head().position
-        (change,) = helpful_changes([remedy], Audience(explanation.object.namespace or "", sees))
+        (change,) = render_remedies([remedy], Audience(explanation.object.namespace or "", sees))
         moment = question.at or Moment(explanation.at.position, cluster.clock.now())
 
         def run_forks(stop: Callable[[], bool]) -> TriedHelp:
@@ -138,7 +139,10 @@ class RemedySimulator:
 def proved_remedies_by_name(
     found: FoundHelp, sees: Callable[[str], bool] = always_visible
 ) -> dict[str, Remedy]:
-    """Return the tested remedies that have edits, by their `change_names`. `sees` is that of the answer."""
+    """Return the tested remedies that have edits, by their `url_names_of_changes`.
+
+    `sees` is that of the answer.
+    """
     made = {
         (each.kind, tuple(filter(sees, each.subjects)), each.after): each
         for each in found.remedies
@@ -146,7 +150,9 @@ def proved_remedies_by_name(
     }
     listed = remedies_of(found.explanation)
     keys = ((each.kind, each.subjects, each.after) for each in listed)
-    return {name: made[key] for name, key in zip(change_names(listed), keys, strict=True) if key in made}
+    return {
+        name: made[key] for name, key in zip(url_names_of_changes(listed), keys, strict=True) if key in made
+    }
 
 
 class _ForkComparison:
@@ -169,7 +175,7 @@ class _ForkComparison:
         self._resource = min(
             requested & {*totals.resources, *totals.not_offered}, key=gpus_first_key, default=CPU
         )
-        goal = goal_for(state, kind, key)
+        goal = start_goal_for(state, kind, key)
         self._without, self._changed = (TimelineRecorder(fork, goal) for fork in self._forks)
 
     def run(self, change: HelpfulChange, edits: Sequence[Edit], stop: Callable[[], bool]) -> TriedHelp:

@@ -33,9 +33,9 @@ from ganger.whatif.unchecked import (
 )
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
-from ganger.why.remedies.judging import doubts_placement
+from ganger.why.remedies.judging import is_placement_unknown
 from ganger.why.trial.admitted_gangs import QueueAdditions
-from ganger.why.trial.editing import read_kind_for
+from ganger.why.trial.editing import read_only_kind_of_manifest
 from ganger.worker.batch import RequestOutcome
 
 _STAGES_BEFORE_PODS: Final = (Stage.CONTROLLER, Stage.QUEUE, Stage.CREATION)
@@ -113,7 +113,9 @@ class Submission(NamedTuple):
         audience = Audience(self.ref.namespace)
         ahead = (replace(each, status=Effect.WOULD_BLOCK) if each.needs_change else each for each in findings)
         doubts = (
-            audience.render(join_phrases(each.clauses, "; ")) for each in findings if doubts_placement(each)
+            audience.render(join_phrases(each.clauses, "; "))
+            for each in findings
+            if is_placement_unknown(each)
         )
         is_blocked = any(each.needs_change for each in findings)
         doubt = more if is_blocked else self.not_judged or next(doubts, "")
@@ -150,7 +152,11 @@ def resubmit_stopped_jobs(
 ) -> Iterator[Submission]:
     """Let the controllers of other jobs act that were stopped, if `outcomes` have or free a quota."""
     readers = readers_in(changed.state)
-    read = [each for each in outcomes if each.object is not None and read_kind_for(each.object, readers)]
+    read = [
+        each
+        for each in outcomes
+        if each.object is not None and read_only_kind_of_manifest(each.object, readers)
+    ]
     changed_jobs = job_manifests_among(read)
     places = {
         ref.namespace

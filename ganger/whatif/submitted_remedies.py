@@ -22,12 +22,12 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.whatif.submitted_jobs import SubmittedJob
 from ganger.whatif.unchecked import with_extender_resources, with_unlisted_capacity
-from ganger.why.answer.shown_remedies import helpful_changes
+from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import follow_up_step_clause
 from ganger.why.checks.runner import findings_of
 from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.question import findings_with_advice
+from ganger.why.question import findings_with_remedies
 
 _MUTATING_VERBS: Final = frozenset({"annotate", "delete", "label", "patch", "scale", "taint", "uncordon"})
 _KINDS_OF_GROUPS: Final = (POD_GROUP.name, COMPOSITE_POD_GROUP.name, WORKLOAD.name)
@@ -41,10 +41,10 @@ def with_remedies(
 
     `before` is the cluster without the change, and `applied` says what the change did to each of its objects.
     """
-    case = case.for_its_scheduler()
+    case = case.with_foreign_pods_queued()
     limits = with_unlisted_capacity(case, findings_of(case))[0]
     case = with_extender_resources(case)
-    search = findings_with_advice(case, SearchBudget(None, late))
+    search = findings_with_remedies(case, SearchBudget(None, late))
     remedies = [one for each in limits if each.code == Code.SCHEDULING_NO_SCALE_UP for one in each.remedies]
     remedies += [each for each in search.remedies if each not in remedies]
     created = {ref for ref, change in applied.items() if change == "created"}
@@ -58,7 +58,7 @@ def with_remedies(
     return replace(
         job,
         findings=_with_main_finding(job, search.findings[0]) if search.findings else job.findings,
-        would_help=helpful_changes(shown, Audience(job.namespace)),
+        would_help=render_remedies(shown, Audience(job.namespace)),
         would_help_cut_off=bool(search.not_tried),
     )
 
@@ -70,7 +70,9 @@ def _remedies_ignoring_bound_pods(
     if not case.job.bound:
         return []
     gone = (PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node) for pod in case.job.pods)
-    found = findings_with_advice(case.on_trial(case.trial().assume(gone)), SearchBudget(None, late)).remedies
+    found = findings_with_remedies(
+        case.in_trial_state(case.trial().apply_events(gone)), SearchBudget(None, late)
+    ).remedies
     return [
         one
         for one in found

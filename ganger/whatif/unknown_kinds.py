@@ -10,7 +10,7 @@ from ganger.domain.workloads.jobs.registry import READER_OF, ReadersByKind
 from ganger.domain.workloads.user_job_kinds import is_job_kind_manifest, readers_after_apply
 from ganger.whatif.applied_gangs import is_third_party_pod_group
 from ganger.whatif.submitted_jobs import SubmittedJob
-from ganger.why.trial.editing import read_kind_for
+from ganger.why.trial.editing import read_only_kind_of_manifest
 
 _WITHOUT_CUSTOM_KINDS: Final = frozenset({"apiextensions.k8s.io", *(kind.group for kind in KINDS)})
 
@@ -54,7 +54,7 @@ def unknown_job_answers(manifests: Sequence[dict[str, Any]], state: State) -> li
 
 def _is_known_kind(manifest: dict[str, Any], readers: ReadersByKind) -> bool:
     return (
-        read_kind_for(manifest, readers) is not None
+        read_only_kind_of_manifest(manifest, readers) is not None
         or is_third_party_pod_group(manifest)
         or is_job_kind_manifest(manifest)
     )

@@ -63,7 +63,7 @@ class SearchResultCache(Generic[T]):
 
 
 class HelpQuestion(NamedTuple):
-    """An object at a moment; None is now."""
+    """The object to explain, and the moment; None is now."""
 
     kind: Kind
     key: str
@@ -84,14 +84,17 @@ class HelpCache:
         self.cluster = cluster
         self._kept: SearchResultCache[RemedyResults] = SearchResultCache()
 
-    def why(
+    def explain_with_remedies(
         self,
         question: HelpQuestion,
         unwanted: Callable[[], bool],
         level: int = 1,
         sees: Callable[[str], bool] = always_visible,
     ) -> FoundHelp:
-        """The explanation with what would help. The search ends if it is `unwanted`. Raises as `why`."""
+        """The explanation with what would help.
+
+        The search ends if it is `unwanted`. Raises as `explain_with_remedies`.
+        """
         kind, key, at = question
         position, now = at or (None, None)
         keeper = _CachedSearch(self._kept, at, unwanted)
@@ -102,7 +105,7 @@ class HelpCache:
 
 
 class _CachedSearch:
-    """The HelpKeeper of one question. Afterwards, it has the `remedies` of the answer."""
+    """The `RemedyCache` of one question. Afterwards, it has the `remedies` of the answer."""
 
     def __init__(
         self, answers: SearchResultCache[RemedyResults], at: Moment | None, unwanted: Callable[[], bool]
@@ -115,14 +118,14 @@ class _CachedSearch:
             budget = SearchBudget(None, stop)
             budget.scale_to_cluster(case.state)
             found = find(budget)
-            return found._replace(findings=[_with_full_manifests(case, each) for each in found.findings])
+            return found._replace(findings=[_with_edits_as_manifests(case, each) for each in found.findings])
 
         answer = self._answers.get(self._at and (case.ref, self._at), search, self._unwanted)
         self.remedies = answer.remedies
         return answer
 
 
-def _with_full_manifests(case: Case, finding: Finding) -> Finding:
+def _with_edits_as_manifests(case: Case, finding: Finding) -> Finding:
     """`finding` with whole manifests in place of each Rewrite. They can be shown, and refer to no State."""
     return replace(
         finding, remedies=tuple(replace(each, edits=_resolved_edits(case, each)) for each in finding.remedies)
@@ -136,7 +139,7 @@ def _resolved_edits(case: Case, remedy: Remedy) -> tuple[Edit, ...]:
         return ()
 
 
-def change_names(changes: Sequence[HelpfulChange]) -> Iterator[str]:
+def url_names_of_changes(changes: Sequence[HelpfulChange]) -> Iterator[str]:
     """Yield the name of each change in a URL: its kind, and `delete.2` for the second one of a kind."""
     kinds = [each.kind for each in changes]
     for index, kind in enumerate(kinds):

@@ -20,7 +20,7 @@ from ganger.history.wait import summarize_wait
 from ganger.why.answer.concluding import conclusions_of
 from ganger.why.answer.conclusions import Conclusions, SchedulingStatus, build_explanation
 from ganger.why.answer.explanation import AppliedRules, Explanation
-from ganger.why.answer.outlook import with_outlook
+from ganger.why.answer.outlook import with_outlook_in_headline
 from ganger.why.answer.status import first_finding_with_code
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.past_cluster import PastCluster
@@ -28,7 +28,7 @@ from ganger.why.checks.runner import findings_of
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.next_steps.adding import with_next_steps, with_waiting_advice
 from ganger.why.remedies.proving import RemedyCache, RemedyResults, with_remedies
-from ganger.why.trial.dry_run_scheduler import entity_of
+from ganger.why.trial.dry_run_scheduler import queue_entity_of
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 
@@ -56,12 +56,12 @@ def why(
     and cannot be used.
     """
 
-    def takes_long(state: State) -> bool:
+    def is_slow_to_answer(state: State) -> bool:
         record = record_of(state, kind.name, key)
-        waits = isinstance(record, Pod | Group) and entity_of(state, record) is not None
+        waits = isinstance(record, Pod | Group) and queue_entity_of(state, record) is not None
         return level > 1 or (waits and budget is not None)
 
-    with _state_and_time(cluster, position, now, takes_long) as (state, at):
+    with _state_and_time_to_answer(cluster, position, now, is_slow_to_answer) as (state, at):
         concluded = _object_conclusions(PastCluster(cluster, state, at), kind, key, level, budget)
         return _build_explanation(cluster, state, at, concluded, sees)
 
@@ -80,7 +80,7 @@ def why_job(
 
     The other arguments are those of `why`.
     """
-    with _state_and_time(cluster, position, now, lambda state: True) as (state, at):
+    with _state_and_time_to_answer(cluster, position, now, lambda state: True) as (state, at):
         return _build_explanation(
             cluster, state, at, _job_conclusions(Case(cluster, state, at, ref, level), budget), sees
         )
@@ -102,7 +102,7 @@ def search_budget(
 
 
 @contextmanager
-def _state_and_time(
+def _state_and_time_to_answer(
     cluster: Cluster, position: int | None, now: int | None, takes_long: Callable[[State], bool]
 ) -> Iterator[tuple[State, int]]:
     """The State to answer from, and the time of the question.
@@ -142,18 +142,17 @@ def _build_explanation(
     return build_explanation(concluded, audience, not_watched=gaps, rules=rules)
 
 
-def findings_with_advice(case: Case, budget: _Budget) -> RemedyResults:
-    """Return the findings of `case` with their outlook, remedies and next steps."""
+def findings_with_remedies(case: Case, budget: _Budget) -> RemedyResults:
     found = with_remedies(case, findings_of(case), budget)
-    findings = with_waiting_advice(case, with_outlook(case, found.findings, found.waiting))
+    findings = with_waiting_advice(case, with_outlook_in_headline(case, found.findings, found.waiting))
     if budget is not None and not found.plugin_error:
         findings = with_next_steps(case, findings)
     return found._replace(findings=findings)
 
 
 def _run_checks(case: Case, budget: _Budget = None) -> Conclusions:
-    case = case.for_its_scheduler()
-    return conclusions_of(case, findings_with_advice(case, budget))
+    case = case.with_foreign_pods_queued()
+    return conclusions_of(case, findings_with_remedies(case, budget))
 
 
 def _job_conclusions(case: Case, budget: _Budget) -> Conclusions:
@@ -174,9 +173,9 @@ def _job_conclusions(case: Case, budget: _Budget) -> Conclusions:
 def _object_conclusions(
     past: PastCluster, kind: Kind, key: str, level: int, budget: _Budget = None
 ) -> Conclusions:
-    kind = _kind_in_log(past.state, kind, key)
+    kind = _resolve_kind_in_log(past.state, kind, key)
     if (record := record_of(past.state, kind.name, key)) is None:
-        return _deleted_conclusions(past, kind, key, level)
+        return _deleted_object_conclusions(past, kind, key, level)
     if kind.name not in SCHEDULED_KINDS:
         return Conclusions.from_analysis(past.analyze_object(kind, record))
     return _run_checks(
@@ -184,7 +183,7 @@ def _object_conclusions(
     )
 
 
-def _deleted_conclusions(past: PastCluster, kind: Kind, key: str, level: int) -> Conclusions:
+def _deleted_object_conclusions(past: PastCluster, kind: Kind, key: str, level: int) -> Conclusions:
     """Return the conclusions about a deleted Pod or group, with the findings of its last wait."""
     analysis, last = past.analyze_absent_object(kind, key)
     if last is None:
@@ -218,7 +217,7 @@ def _last_wait_conclusions(last: PastCluster, kind: Kind, key: str, level: int) 
     return replace(stood, findings=then.findings, started=then.started, wait=wait)
 
 
-def _kind_in_log(state: State, kind: Kind, key: str) -> Kind:
+def _resolve_kind_in_log(state: State, kind: Kind, key: str) -> Kind:
     """The kind of an object in the log. Users call a gang of another system as it is called there."""
     if kind in (POD_GROUP, WORKLOAD) and record_of(state, kind.name, key) is None:
         for other in (POD_GROUP, COMPOSITE_POD_GROUP):

@@ -157,7 +157,10 @@ def test_deleted_jobs_preemption_and_earlier_quota_use_remain_queryable(api, tmp
     history = f"{GANGER_V1}/namespaces/n41/jobs/old/history"
     for told, bookkeeping in (
         (
-            [each.summary for each in Excerpt(api.served.cluster, Ref("Job", "n41", "old")).entries()],
+            [
+                each.summary
+                for each in Excerpt(api.served.cluster, Ref("Job", "n41", "old")).history_entries()
+            ],
             ["Workload job-old-75832 deleted"],
         ),
         (

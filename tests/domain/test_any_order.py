@@ -1,4 +1,4 @@
-"""`min_places_left` is a lower bound on the Pods that fit, however rival Pods are placed."""
+"""`min_pods_fitting_after_rivals` is a lower bound on the Pods that fit, however rival Pods are placed."""
 
 from collections import Counter
 from itertools import product
@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ganger.why.counterfactuals.rivals import FreeNode, min_places_left
+from ganger.why.counterfactuals.rivals import FreeNode, min_pods_fitting_after_rivals
 
 
 def amounts(least, most):
@@ -35,7 +35,9 @@ def worst_case(request, nodes, rivals):
 def test_places_left_never_exceeds_brute_force_worst_case_of_rival_pods(asked, rivals, data):
     allowed = st.just(frozenset(rivals)) | st.frozensets(st.sampled_from(rivals))
     nodes = data.draw(st.lists(st.builds(FreeNode, amounts(1, 9), allowed), min_size=1, max_size=3))
-    assert min_places_left(asked, Counter(nodes), Counter(rivals)) <= worst_case(asked, nodes, rivals)
+    assert min_pods_fitting_after_rivals(asked, Counter(nodes), Counter(rivals)) <= worst_case(
+        asked, nodes, rivals
+    )
 
 
 @pytest.mark.parametrize(
@@ -48,4 +50,4 @@ def test_places_left_never_exceeds_brute_force_worst_case_of_rival_pods(asked, r
     ],
 )
 def test_places_left_equals_exact_worst_case_on_eight_gpu_nodes(asked, nodes, rivals, left):
-    assert min_places_left((asked,), {FreeNode((8,), frozenset(rivals)): nodes}, rivals) == left
+    assert min_pods_fitting_after_rivals((asked,), {FreeNode((8,), frozenset(rivals)): nodes}, rivals) == left

@@ -17,9 +17,9 @@ from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.group_tree import GroupOutcome
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
-from ganger.why.explaining.levels import node_overview
+from ganger.why.explaining.detail_levels import node_overview
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
-from ganger.why.explaining.repeated_attempt import RepeatedAttempt, lean_could_help
+from ganger.why.explaining.repeated_attempt import RepeatedAttempt, siblings_lean_could_help
 from support.objects.build import VIRTUAL_START_US, Manifest, MemoryLog, composite, node, pod
 from support.objects.trees import child_composite, group_with_pods, topology_constraint
 
@@ -250,7 +250,7 @@ def test_why_suggests_lean_siblings_when_that_would_schedule_the_tree(objects: l
     if again is None or lean is None or again.attempt.outcome not in ("unschedulable", "waitingOnPreemption"):
         return
     starts = lean.attempt.outcome == "scheduled"
-    assert again.starts_lean() == starts
+    assert again.starts_with_siblings_lean() == starts
     if starts:
         story.append(*decide(story.state, story.now).payloads)
-        assert lean_could_help(story.why(again.attempt.entity))
+        assert siblings_lean_could_help(story.why(again.attempt.entity))

@@ -20,7 +20,7 @@ from ganger.domain.log.events import SchedulerConfigured
 from ganger.history.lookup.jobs import all_jobs
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
-from ganger.why.case.equal_jobs import first_equal_case
+from ganger.why.case.equal_jobs import representative_case
 from ganger.why.waiting.many_jobs import ManyJobs, gpu_demand_of
 from support.objects.busy_clusters import BusyCluster
 from support.objects.saved import saved_clusters
@@ -47,7 +47,7 @@ def assert_shared_as_alone(cluster, now):
             gpu_demand_of(single),
         ), ref
         assert without_remedies(brief.run_checks(brief.case_of(ref))[1][:1]) == without_remedies(own[:1]), ref
-        followers += first_equal_case(case) is not case
+        followers += representative_case(case) is not case
     return followers
 
 

@@ -14,9 +14,9 @@ from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import copy_state, encode_state
 from ganger.domain.state.state import State
 from ganger.store.engine import open_store
-from ganger.why.counterfactuals.goal import goal_for
+from ganger.why.counterfactuals.goal import start_goal_for
 from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
-from ganger.why.trial.trial import Trial, interrupted_by
+from ganger.why.trial.trial import Trial, budget_interrupts_cel
 from support.objects.build import group, node, pod
 from support.objects.strategies import priority_class
 from support.running.live_cluster import Live
@@ -62,7 +62,7 @@ def busy_cluster(store, draw):
 
 def trial_outcome(live, edits):
     trial = Trial(live.cluster, live.cluster.state, live.clock.now()).fork()
-    goal = goal_for(trial.state, "PodGroup", "default/wanted")
+    goal = start_goal_for(trial.state, "PodGroup", "default/wanted")
     trial.edit(edits)
     evicted = trial.run(goal, SearchBudget())
     return evicted, trial.now, {key: (each.node, each.nominated) for key, each in trial.state.pods.items()}
@@ -104,12 +104,12 @@ def test_trial_spends_no_search_budget_on_other_waiting_gangs(store):
     for name, size in [*((f"g{number}", 2) for number in range(20)), ("wanted", 1)]:
         live.apply(group(name, size), *(pod(f"{name}-{at}", gpu=4, group=name) for at in range(size)))
     trial = Trial(live.cluster, live.cluster.state, live.clock.now())
-    assert trial.run(goal_for(trial.state, "PodGroup", "default/wanted"), SearchBudget(1)) == ()
+    assert trial.run(start_goal_for(trial.state, "PodGroup", "default/wanted"), SearchBudget(1)) == ()
     assert trial.state.queue.next_entity_to_try(trial.now).name == "PodGroup/default/g0"
 
 
 def test_expired_search_budget_interrupts_device_selector_evaluation():
     selector, device = compile_selector('device.driver == "late.example"'), device_view("late.example", {})
-    with pytest.raises(BudgetExhausted), interrupted_by(SearchBudget(stop=lambda: True)):
+    with pytest.raises(BudgetExhausted), budget_interrupts_cel(SearchBudget(stop=lambda: True)):
         selector.matches(device)
     assert selector.matches(device)

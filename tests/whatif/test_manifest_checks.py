@@ -11,7 +11,7 @@ from ganger.domain.workloads.read_kinds.field_selection import pick_declared_fie
 from ganger.domain.workloads.validation.manifest_faults import describe_possible_mistakes, manifest_faults
 from ganger.whatif.apply_manifests import validate_update
 from ganger.whatif.manifest_checks import validate_submitted_manifest
-from ganger.why.trial.editing import read_kind_for
+from ganger.why.trial.editing import read_only_kind_of_manifest
 from support.commands.cli_world import Ganger
 from support.objects.submitted_manifests import (
     CLAIM,
@@ -31,7 +31,7 @@ NODE = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "a"}, "status":
 
 
 def updated(new, old, minor=0):
-    declared = read_kind_for(new)
+    declared = read_only_kind_of_manifest(new)
     return validate_update(declared, new, json.loads(pick_declared_fields(declared, old).body), minor)
 
 

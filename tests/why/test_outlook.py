@@ -7,7 +7,7 @@ from msgspec import json
 
 from ganger.cli.text.why import render_why
 from ganger.domain.findings.phrase import Audience
-from ganger.why.answer.headline import describe_test_result, headline_of, rival_jobs_caveat
+from ganger.why.answer.headline import describe_remedy_test_result, headline_of, rival_jobs_caveat
 from ganger.why.counterfactuals import more_nodes, search_budget
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why_job
@@ -40,7 +40,9 @@ def ask_why(*objects):
 
 def default_advice(answered):
     return [
-        f"{each.change} ({describe_test_result(each)})" for each in answered.would_help if each.level == 1
+        f"{each.change} ({describe_remedy_test_result(each)})"
+        for each in answered.would_help
+        if each.level == 1
     ]
 
 

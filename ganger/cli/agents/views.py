@@ -19,11 +19,11 @@ from ganger.why.answer.headline import (
     distinct_remedies,
     format_pod_counts,
     headline_of,
-    needs_explanation,
     no_remedy_message,
     remedies_of,
     unquoted_warnings,
     untried_remedies_text,
+    waits_or_may_not_run,
 )
 from ganger.why.quota.listing import QuotaQueue
 from ganger.why.story.items import StoryItem
@@ -54,9 +54,9 @@ def why_result_fields(told: Explanation) -> Fields:
 
 
 def _search_limit_notes(explanation: Explanation) -> Iterator[str]:
-    if needs_explanation(explanation) and not explanation.findings:
+    if waits_or_may_not_run(explanation) and not explanation.findings:
         yield "The server gave no findings. It may be of an earlier release"
-    if needs_explanation(explanation) and not explanation.would_help:
+    if waits_or_may_not_run(explanation) and not explanation.would_help:
         yield f"Would help: {no_remedy_message(explanation)}"
     elif explanation.would_help_cut_off:
         yield "The search for more changes that would help reached its limit"

@@ -28,7 +28,7 @@ from ganger.whatif.node_changes import NodeChanges, NodeCopies
 from ganger.whatif.submitted_jobs import NOT_ASKED, DryRun, SubmittedJob
 from ganger.whatif.unknown_kinds import is_applied_unchanged, unknown_job_answers
 from ganger.whatif.whatif import DEADLINE_S, strip_version_fields
-from ganger.why.trial.editing import read_kind_for
+from ganger.why.trial.editing import read_only_kind_of_manifest
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 
@@ -131,7 +131,7 @@ def read_change_manifests(
 
 
 def _is_cluster_wide(manifest: dict[str, Any]) -> bool:
-    declared = read_kind_for(manifest)
+    declared = read_only_kind_of_manifest(manifest)
     kind = find_kind(str(manifest.get("kind"))) if declared is None else declared.kind
     return kind is not None and not kind.namespaced
 

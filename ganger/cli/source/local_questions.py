@@ -50,9 +50,9 @@ class LocalQuestions:
 
     def overview(self, namespace: str | None, *, at: str | None) -> "UnstartedJobs":
         """The jobs that have not started, in `namespace` or in all."""
-        from ganger.why.waiting.overview import overview_at
+        from ganger.why.waiting.overview import unstarted_jobs_overview
 
-        return overview_at(self.cluster, parse_moment_option(self.cluster, at), namespace)
+        return unstarted_jobs_overview(self.cluster, parse_moment_option(self.cluster, at), namespace)
 
     def quota(self, *, at: str | None, queue: str | None) -> "QuotaListing":
         """The tree of queues, or the part around `queue`."""
@@ -82,7 +82,7 @@ class LocalQuestions:
 
     def history(self, target: NameQuery, period: PeriodQuery) -> "Iterable[HistoryEntry]":
         """Return the history entries of `target`, oldest first."""
-        return self._log_excerpt(target, period).entries()
+        return self._log_excerpt(target, period).history_entries()
 
     def events(self, target: NameQuery, period: PeriodQuery, types: Sequence[str] = ()) -> "LogPage":
         """Return the raw log events of `target`; with `types`, only events of those types."""
@@ -133,8 +133,10 @@ class LocalQuestions:
         since = parse_moment_option(cluster, period.since, "--since", may_precede=True)
         until = parse_moment_option(cluster, period.until, "--until/--at")
         ref = self._resolve_history_target(target, until and until.position)
-        first = ExcerptBound.of(period.since, since and since.now)
-        excerpt = Excerpt(cluster, ref, first, ExcerptBound.of(period.until, until and until.now), period.uid)
+        first = ExcerptBound.from_text(period.since, since and since.now)
+        excerpt = Excerpt(
+            cluster, ref, first, ExcerptBound.from_text(period.until, until and until.now), period.uid
+        )
         if not excerpt.subjects and (kind := find_kind(ref.kind)) is not None:
             raise not_found_with_hint(cluster.state, kind, ref.key)
         return excerpt.require_existing()

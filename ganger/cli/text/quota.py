@@ -11,7 +11,7 @@ from ganger.cli.text.tables import add_listing, style_rows
 from ganger.domain.describing.figures import format_subject
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.why.answer.detail_lines import HIDDEN_JOB
-from ganger.why.quota.listing import FEW_JOBS, QuotaJob, QuotaListing, QuotaQueue, with_depths
+from ganger.why.quota.listing import FEW_JOBS, QuotaJob, QuotaListing, QuotaQueue, queues_with_tree_depth
 
 _QUOTA_COLUMNS: Final = (
     "NAME",
@@ -33,7 +33,9 @@ _BLANK: Final = " "
 
 def render_quota(listing: QuotaListing, *, all_jobs: bool, screen: Screen = PIPE) -> Text:
     """Format the queues. Without `all_jobs`, name only the first few admitted and waiting jobs of each."""
-    rows = [row for depth, queue in with_depths(listing.queues) for row in _quota_rows(queue, depth)]
+    rows = [
+        row for depth, queue in queues_with_tree_depth(listing.queues) for row in _quota_rows(queue, depth)
+    ]
     width = len(_QUOTA_COLUMNS) + any(each.fair_share for queue in listing.queues for each in queue.figures)
     page = TextLines(screen)
     add_listing(

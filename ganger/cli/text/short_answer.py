@@ -16,10 +16,10 @@ from ganger.domain.findings.shown import ShownFinding
 from ganger.domain.kube.wording import shorten_message
 from ganger.why.answer.explanation import Brief, Explanation, HelpfulChange
 from ganger.why.answer.headline import (
-    describe_test_result,
+    agreement_text_by_quote,
+    describe_remedy_test_result,
     headline_of,
     no_remedy_message,
-    quotes_with_opinions,
     remedies_of,
     rival_jobs_caveat,
     secondary_findings,
@@ -135,7 +135,7 @@ def add_quotes(page: TextLines, answer: Explanation, room: LineBudget | None, *,
             label, lead, " ".join(shorten_message(message, longest).splitlines()), page.scale_line_count(most)
         )
 
-    quotes = dict(list(quotes_with_opinions(answer).items())[: None if room is None else 1])
+    quotes = dict(list(agreement_text_by_quote(answer).items())[: None if room is None else 1])
     for quote, opinion in quotes.items():
         who = ", ".join(filter(None, (quote.by, format_time_since(answer, quote.since, exact=exact))))
         page.add_labelled("Said by", "; ".join(filter(None, (who, opinion))))
@@ -208,14 +208,14 @@ def _search_limit_lines(answer: Explanation, width: int, *, is_whole: bool) -> l
 
 
 def remedy_lines(remedy: HelpfulChange, width: int) -> Iterable[str]:
-    yield from wrap_lines(f"{remedy.change} ({describe_test_result(remedy)})", width, hang=2)
+    yield from wrap_lines(f"{remedy.change} ({describe_remedy_test_result(remedy)})", width, hang=2)
     yield from (UnbrokenLine(f"  {each}") for each in remedy.commands)
 
 
 def _remedy_without_commands(remedy: HelpfulChange, width: int, most: int) -> list[str]:
     """Format a remedy in `most` lines, without its commands. The result of its test is always shown."""
-    lines = wrap_lines(f"{remedy.change} ({describe_test_result(remedy)})", width, hang=2)
+    lines = wrap_lines(f"{remedy.change} ({describe_remedy_test_result(remedy)})", width, hang=2)
     if len(lines) <= most:
         return lines
     change = wrap_lines(remedy.change, width, max(most - 1, 1), hang=2)
-    return [*change, truncate_line(f"  ({describe_test_result(remedy)})", width)]
+    return [*change, truncate_line(f"  ({describe_remedy_test_result(remedy)})", width)]

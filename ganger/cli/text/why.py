@@ -33,11 +33,16 @@ from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.wording import count_noun
 from ganger.why.answer import detail_lines
 from ganger.why.answer.explanation import Explanation
-from ganger.why.answer.headline import format_pod_counts, headline_of, needs_explanation, quotes_with_opinions
+from ganger.why.answer.headline import (
+    agreement_text_by_quote,
+    format_pod_counts,
+    headline_of,
+    waits_or_may_not_run,
+)
 from ganger.why.answer.wait_lines import (
     describe_overtakers,
     describe_retry_triggers,
-    describe_wait,
+    describe_wait_time_and_attempts,
     format_past_time,
     resource_user_lines,
 )
@@ -55,7 +60,7 @@ def render_why(
     else:
         _add_answer_and_details(page, explanation, level, searched=searched)
     usual = page.scale_line_count(MAX_ANSWER_LINES)
-    if level == 1 and (len(page.lines) > usual or needs_explanation(explanation)):
+    if level == 1 and (len(page.lines) > usual or waits_or_may_not_run(explanation)):
         whole, left_out = page, 0
         for budget in LINE_BUDGETS:
             page = TextLines(screen)
@@ -73,7 +78,7 @@ def render_why(
 def _add_level_0_answer(page: TextLines, answer: Explanation) -> None:
     """Add the headline. For a Pod or a group, also its scheduler's message, or why it does not run."""
     add_headline(page, answer)
-    if answer.job is None and answer.placed and needs_explanation(answer):
+    if answer.job is None and answer.placed and waits_or_may_not_run(answer):
         page.add_fact("Because", answer.findings[0].details)
     elif answer.job is None:
         _add_scheduler_message(page, answer)
@@ -92,7 +97,7 @@ def _add_answer(
 ) -> int:
     """Add what precedes the details; uncut without a `budget`. Return how many remedies are left out."""
     is_whole = budget is None
-    in_doubt, most = needs_explanation(answer), None if is_whole else page.scale_line_count(2)
+    in_doubt, most = waits_or_may_not_run(answer), None if is_whole else page.scale_line_count(2)
     add_headline(page, answer)
     if answer.job is None and not in_doubt:
         _add_scheduler_message(page, answer)
@@ -117,12 +122,12 @@ def _add_answer(
 def _add_answer_and_details(page: TextLines, answer: Explanation, level: int, *, searched: bool) -> None:
     _add_answer(page, answer, None, searched=searched, exact=level > 1)
     page.add_blank_line()
-    if level > 1 or answer.job is None or needs_explanation(answer):
+    if level > 1 or answer.job is None or waits_or_may_not_run(answer):
         _add_details(page, answer, past=False, exact=level > 1)
     if (before := answer.before) is not None:
         then = TextLines(page.screen, indent=2)
         then.add_line((before.object.title, LABEL), f" was {before.verdict} at position {before.at.position}")
-        if needs_explanation(before):
+        if waits_or_may_not_run(before):
             add_quotes(then, before, None, exact=level > 1)
         else:
             _add_scheduler_message(then, before)
@@ -134,7 +139,7 @@ def _add_answer_and_details(page: TextLines, answer: Explanation, level: int, *,
 
 def _add_details(page: TextLines, answer: Explanation, *, past: bool, exact: bool) -> None:
     """Add the details, with `exact` times or with ages."""
-    if answer.job is None and not needs_explanation(answer):
+    if answer.job is None and not waits_or_may_not_run(answer):
         page.add_fact("Then" if past else "Now", answer.note if answer.summary else "")
     _add_status_facts(page, answer, past=past, exact=exact)
     _add_no_fit_details(page, answer)
@@ -146,7 +151,7 @@ def _add_details(page: TextLines, answer: Explanation, *, past: bool, exact: boo
 
 
 def _add_status_facts(page: TextLines, explanation: Explanation, *, past: bool, exact: bool) -> None:
-    in_doubt = needs_explanation(explanation)
+    in_doubt = waits_or_may_not_run(explanation)
     if (cause := explanation.cause) is not None and (explanation.tree is not None or len(cause.path) > 1):
         names = " > ".join(subject.rpartition("/")[2] for subject in cause.path)
         page.add_fact("Decided by" if explanation.hold is None else "Gated by", names)
@@ -157,10 +162,10 @@ def _add_status_facts(page: TextLines, explanation: Explanation, *, past: bool, 
     ):
         page.add_fact("Then" if past else "Now", explanation.note)
     if explanation.entity is not None and explanation.entity != explanation.object.subject:
-        queued = format_subject(explanation.entity), describe_wait(explanation, exact=exact)
+        queued = format_subject(explanation.entity), describe_wait_time_and_attempts(explanation, exact=exact)
         page.add_fact("Queued as", ", ".join(filter(None, queued)))
     else:
-        page.add_fact("Waits", describe_wait(explanation, exact=exact))
+        page.add_fact("Waits", describe_wait_time_and_attempts(explanation, exact=exact))
     page.add_passage("Used by", resource_user_lines(explanation, exact=exact))
     page.add_fact("Overtaken by", describe_overtakers(explanation, exact=exact))
     if explanation.quorum is not None and not explanation.all_ended and not (in_doubt and explanation.placed):
@@ -224,7 +229,7 @@ def _attempt_cells(answer: Explanation, attempt: Attempt, *, exact: bool) -> tup
     when = format_past_time(answer, attempt.time, exact=exact).removeprefix("at ")
     return (
         f"{attempt.number} at position {attempt.position}, {when}",
-        (f" ({detail_lines.describe_attempt_basis(attempt)})", FAINT),
+        (f" ({detail_lines.describe_attempt_log_position(attempt)})", FAINT),
     )
 
 
@@ -252,7 +257,9 @@ def _add_no_fit_details(page: TextLines, explanation: Explanation) -> None:
             path=() if explanation.cause is None else explanation.cause.path,
             target=target,
         )
-    printed = "\n".join((explanation.summary, *(each.message for each in quotes_with_opinions(explanation))))
+    printed = "\n".join(
+        (explanation.summary, *(each.message for each in agreement_text_by_quote(explanation)))
+    )
     for shape in _shapes_to_print(explanation):
         page.add_blank_line()
         _add_pod_shape(page, shape, printed=printed, fitted=len(explanation.fitted))

@@ -18,7 +18,7 @@ from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.why.answer.detail_lines import (
     describe_victim_fate,
     format_filter_verdict,
-    format_free_range,
+    format_free_amount_range,
     requests_line,
     second_best_node_text,
 )
@@ -74,7 +74,7 @@ def _alike_nodes_row(group: AlikeNodes) -> list[Cell]:
     return [
         str(group.count),
         join_truncated(group.nodes, most=3),
-        *map(format_free_range, group.free),
+        *map(format_free_amount_range, group.free),
         format_filter_verdict(group.verdict),
     ]
 

@@ -13,7 +13,7 @@ from ganger.domain.findings.phrase import join_phrases
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.quota.answers import Admission
 from ganger.history.wait import WaitSummary, summarize_wait
-from ganger.why.answer.conclusions import Comparison, Conclusions
+from ganger.why.answer.conclusions import Conclusions, VerdictComparison
 from ganger.why.answer.outlook import wait_history_of_case
 from ganger.why.answer.status import GANG_QUEUE_CODES, first_finding_with_code, status_of
 from ganger.why.case.case import SCHEDULED_KINDS, Case
@@ -22,7 +22,7 @@ from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.stored import is_finished_or_remote
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.case.warnings import current_warnings
-from ganger.why.checks.outlook import outlook_of
+from ganger.why.checks.outlook import classify_waiting_or_stuck
 from ganger.why.checks.reported_cause import with_reported_cause
 from ganger.why.checks.started import has_started, job_pod_counts
 from ganger.why.explaining.analysis import Analysis
@@ -58,8 +58,8 @@ def conclusions_of(case: Case, remedied: RemedyResults) -> Conclusions:
         failures=remedied.failures,
         job=None if case.ref.kind in SCHEDULED_KINDS else job_pod_counts(case),
         started=started,
-        outlook=UNSET if started or not findings else outlook_of(case, findings),
-        comparison=_compare_with_cluster(case, findings, is_quota_judged=admission is not None),
+        outlook=UNSET if started or not findings else classify_waiting_or_stuck(case, findings),
+        comparison=_compare_with_cluster_verdict(case, findings, is_quota_judged=admission is not None),
         admission=admission,
         wait=wait,
         titles=group_titles_in_cluster(case),
@@ -82,16 +82,18 @@ def _kueue_admission(case: Case) -> Admission | None:
     return None if queued is None or queued.admission.outcome == "unknown" else queued.admission
 
 
-def _compare_with_cluster(case: Case, findings: Sequence[Finding], *, is_quota_judged: bool) -> Comparison:
+def _compare_with_cluster_verdict(
+    case: Case, findings: Sequence[Finding], *, is_quota_judged: bool
+) -> VerdictComparison:
     """Compare ganger's view with the cluster's: on placement for unscheduled Pods, else on the headline."""
     unit = case.unit
-    if unit is None or unit.standing is SchedulingState.DONE:
+    if unit is None or unit.scheduling_state is SchedulingState.DONE:
         headline = next((each for each in findings if each.is_blocking), None)
         if headline is None or headline.stage in (Stage.SCHEDULING, Stage.BINDING):
-            return Comparison()
-        return Comparison(headline.sentence, headline.agrees)
+            return VerdictComparison()
+        return VerdictComparison(headline.sentence, headline.agrees)
     if unit.is_scheduled_by_ganger:
-        return Comparison()
+        return VerdictComparison()
     placing = [each for each in findings if each.stage is Stage.SCHEDULING and not each.is_about_unread]
     doubt, over = (
         first_finding_with_code(findings, Code.SCHEDULING_NOT_JUDGED),
@@ -100,7 +102,7 @@ def _compare_with_cluster(case: Case, findings: Sequence[Finding], *, is_quota_j
     judged = over or doubt or next((each for each in placing if each.agrees is not None), None)
     agrees = None if judged is None else judged.agrees
     not_judged = [name for each in placing for name in each.not_judged]
-    if unit.standing is SchedulingState.NOT_ADMITTED and not (agrees or over or is_quota_judged):
+    if unit.scheduling_state is SchedulingState.NOT_ADMITTED and not (agrees or over or is_quota_judged):
         not_judged.append(QUOTA)
     main = over or doubt or next(iter(placing), findings[0])
     needs_lead = main.code == Code.SCHEDULING_ROOM or main.status is Effect.UNKNOWN
@@ -108,4 +110,4 @@ def _compare_with_cluster(case: Case, findings: Sequence[Finding], *, is_quota_j
         _PREFIX_BY_EFFECT.get(main.status, _NO_ROOM) if needs_lead else "",
         *join_phrases(main.clauses, "; "),
     )
-    return Comparison(finds, agrees, tuple(dict.fromkeys(not_judged)), voids_proof=doubt is not None)
+    return VerdictComparison(finds, agrees, tuple(dict.fromkeys(not_judged)), voids_proof=doubt is not None)

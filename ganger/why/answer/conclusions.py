@@ -25,7 +25,7 @@ from ganger.domain.kube.wording import HIDDEN
 from ganger.domain.quota.answers import Admission
 from ganger.history.wait import WaitSummary
 from ganger.why.answer.explanation import AppliedRules, Explanation, SchedulerVerdict
-from ganger.why.answer.shown_remedies import helpful_changes
+from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.case.warnings import ObjectWarning
 from ganger.why.explaining.analysis import Analysis, RootCause
 
@@ -71,7 +71,7 @@ class SchedulingStatus:
 
 
 @dataclass(frozen=True)
-class Comparison:
+class VerdictComparison:
     """ganger's own result where others decide (`finds`), whether it `agrees`, and what is `not_judged`."""
 
     finds: Phrase = ()
@@ -82,9 +82,10 @@ class Comparison:
 
 @dataclass(frozen=True)
 class Conclusions:
-    """`findings` begin with the headline. `not_tried` is what the search for `remedies` left at its limit.
+    """The result of diagnosing an object, before it is worded for a reader.
 
-    `before` is the last wait of what is deleted.
+    `findings` begin with the headline. `not_tried` is what the search for `remedies` left at its limit.
+    `before` is the last wait of a deleted object.
     """
 
     analysis: Analysis
@@ -98,7 +99,7 @@ class Conclusions:
     job: JobCounts | None = None
     started: bool | None = None
     outlook: Outlook | UnsetType = UNSET
-    comparison: Comparison = Comparison()
+    comparison: VerdictComparison = VerdictComparison()
     admission: Admission | None = None
     wait: WaitSummary = field(default_factory=WaitSummary)
     before: "Conclusions | None" = None
@@ -117,7 +118,7 @@ def build_explanation(
     not_watched: tuple[str, ...] = (),
     rules: AppliedRules | UnsetType = UNSET,
 ) -> Explanation:
-    """`concluded` in words for `audience`, with the gaps of a record, and the rules that it was judged by."""
+    """Render `concluded` as the Explanation for `audience`, with hidden objects redacted."""
     analysis, status, wait, compared = (
         concluded.analysis,
         concluded.status,
@@ -137,7 +138,7 @@ def build_explanation(
         outlook=concluded.outlook,
         findings=tuple(render_finding(each, audience) for each in concluded.findings),
         warnings=render_warnings((each[:2] for each in concluded.warnings), audience) or UNSET,
-        would_help=helpful_changes(concluded.remedies, audience),
+        would_help=render_remedies(concluded.remedies, audience),
         would_help_cut_off=bool(concluded.not_tried),
         would_help_not_tried=concluded.not_tried or UNSET,
         would_help_failures=concluded.failures or UNSET,
@@ -204,7 +205,7 @@ def _shown_admission(admission: Admission | None, audience: Audience) -> ShownAd
 
 
 def _redact_explanation(explanation: Explanation, audience: Audience) -> Explanation:
-    """`explanation` with `Pod/(hidden)/(hidden)` for each subject that `audience` may not see."""
+    """Replace each subject that `audience` may not see, such as by `Pod/(hidden)/(hidden)`."""
     line, evicted = explanation.line, explanation.evicted
     if line is not None:
         ahead = (replace(each, entity=audience.mask_subject(each.entity)) for each in line.ahead)

@@ -48,14 +48,14 @@ def queue_position_text(line: QueuePlace) -> str:
     return f"{line.place - 1} of {line.length} in the active queue"
 
 
-def describe_attempt_basis(attempt: Attempt) -> str:
+def describe_attempt_log_position(attempt: Attempt) -> str:
     is_repeated = attempt.findings_position != attempt.position
     same = f", same result as at position {attempt.findings_position}" if is_repeated else ""
     return f"based on position {attempt.snapshot_position}, {attempt.scheduler}{same}"
 
 
 def no_fit_line(shape: Shape, single_pod: str) -> str:
-    """Say that the Pods of `shape` fit on no node. If it has only one Pod, call that Pod `single_pod`."""
+    """Return the line that the Pods of `shape` fit on no node. A lone Pod is called `single_pod`."""
     pods = f"{single_pod} does" if len(shape.pods) == 1 else f"{len(shape.pods)} Pods do"
     return f"{pods} not fit on any node{shape.where and f' in {shape.where}'}"
 
@@ -69,7 +69,7 @@ def second_best_node_text(node: ScoredNode) -> str:
     return f"second best: {node.node} (score {node.total})"
 
 
-def format_free_range(free: FreeRange) -> str:
+def format_free_amount_range(free: FreeRange) -> str:
     least, most = (readable_quantity(free.name, amount) for amount in (free.least, free.most))
     return least if least == most else f"{least} to {most}"
 

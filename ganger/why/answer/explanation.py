@@ -91,7 +91,7 @@ class HelpfulChange(ExplanationPart, frozen=True, kw_only=True):
 
     @property
     def is_not_enough(self) -> bool:
-        """Whether a cause `remains` that the end of running jobs does not remove."""
+        """Return True if a cause `remains` after the change, even when running jobs end."""
         return bool(self.remains) and not self.then_waits
 
 

@@ -53,8 +53,8 @@ def headline_of(answer: Brief) -> Headline:
         if answer.outlook is Outlook.STUCK and main.is_blocking and answer.verdict is not VerdictKind.DELETED:
             state = "cannot start" if job else state if answer.placed else f"{state}, and cannot start"
         return Headline(name, state, summary, _headline_clauses(answer, main), main.status)
-    if needs_explanation(answer):  # as from an older server
-        return Headline(name, state, "", (_reason_without_findings(answer),), Effect.WAITS)
+    if waits_or_may_not_run(answer):  # as from an older server
+        return Headline(name, state, "", (_fallback_reason_text(answer),), Effect.WAITS)
     has_started = answer.started if job else answer.verdict is VerdictKind.SCHEDULED
     has_ended = isinstance(answer, Explanation) and job is None and answer.all_ended  # well or not
     return Headline(name, state, "", (), Effect.CLEARED if has_started and not has_ended else None)
@@ -77,7 +77,7 @@ def _headline_clauses(answer: Brief, main: ShownFinding) -> tuple[str, ...]:
 
 
 def findings_to_show(answer: Brief) -> tuple[ShownFinding, ...]:
-    """The findings, the headline first; none if nothing is in the way of what was asked about."""
+    """Return the findings, the headline first; none if nothing blocks the object that was asked about."""
     if answer.job is not None:
         return () if answer.started else answer.findings
     is_held = any(each.is_blocking or each.doubts_start for each in answer.findings)
@@ -87,17 +87,21 @@ def findings_to_show(answer: Brief) -> tuple[ShownFinding, ...]:
 def secondary_findings(answer: Brief) -> list[tuple[str, ShownFinding]]:
     """The findings below the headline, each with its label, without those that repeat another."""
     if answer.job is not None and answer.started:
-        return [(_label_after_start(each), each) for each in answer.findings if each.topic in _AFTER_START]
+        return [
+            (_label_for_started_job_finding(each), each)
+            for each in answer.findings
+            if each.topic in _AFTER_START
+        ]
     return [(_LABELS[each.status], each) for each in findings_to_show(answer)[1:] if not each.repeats]
 
 
-def _label_after_start(finding: ShownFinding) -> str:
+def _label_for_started_job_finding(finding: ShownFinding) -> str:
     if finding.topic is not Topic.NOTE:
         return "Ended"
     return _LABELS[Effect.UNKNOWN] if finding.status is Effect.UNKNOWN else "Note"
 
 
-def _reason_without_findings(answer: Brief) -> str:
+def _fallback_reason_text(answer: Brief) -> str:
     if not isinstance(answer, Explanation):
         return answer.note or answer.summary
     if answer.cause is not None and not answer.waits_for_victims:
@@ -105,8 +109,7 @@ def _reason_without_findings(answer: Brief) -> str:
     return answer.finding or answer.note or answer.summary or "ganger finds no cause"
 
 
-def needs_explanation(answer: Brief) -> bool:
-    """Whether there is something to explain: what was asked about waits, or may not run."""
+def waits_or_may_not_run(answer: Brief) -> bool:
     if answer.job is not None:
         return not answer.started
     return bool(findings_to_show(answer)) or _is_object_waiting(answer)
@@ -127,7 +130,7 @@ def describe_job_state(answer: Brief) -> str:
 
 
 def _describe_object_state(answer: Brief) -> str:
-    """The verdict of a Pod or group, and what it leaves open: `is Scheduled, but does not run`."""
+    """Return the words after the name of a Pod or group, such as `is Scheduled, but does not run`."""
     state = f"is {answer.verdict.value}"
     if answer.verdict is VerdictKind.DELETED and findings_to_show(answer):
         return f"{state}, and could not start"
@@ -138,7 +141,7 @@ def _describe_object_state(answer: Brief) -> str:
 
 
 def format_pod_counts(answer: Brief) -> str:
-    """`4 wanted, 2 created, 2 bound, 2 running`; empty if it is no job, or if no Pod was read."""
+    """Return text like `4 wanted, 2 created, 2 bound, 2 running`; empty for no job or unread Pods."""
     job = answer.job
     if job is None or any(each.topic is Topic.PODS_NOT_READ for each in answer.findings):
         return ""
@@ -152,15 +155,15 @@ def remedies_of(answer: Explanation) -> list[HelpfulChange]:
 
 
 def distinct_remedies(changes: Iterable[HelpfulChange]) -> list[HelpfulChange]:
-    """The changes that would help, each once. One that is not enough has no commands."""
+    """Return `changes` without duplicates. A change that is not enough loses its commands."""
     first: dict[str, HelpfulChange] = {}
     for each in changes:
         first.setdefault(each.change, replace(each, commands=()) if each.is_not_enough else each)
     return list(first.values())
 
 
-def describe_test_result(change: HelpfulChange) -> str:
-    """Describe what the test of a change has shown, and what it means for other jobs."""
+def describe_remedy_test_result(change: HelpfulChange) -> str:
+    """Return text such as `tested` or `not enough: …`, with the effects on other jobs."""
     if change.is_not_enough:
         return f"not enough: {change.remains}"
     result = (
@@ -194,7 +197,7 @@ def untried_remedies_text(answer: Explanation) -> str:
     return f"not tried: {', '.join(names)}" if (names := answer.would_help_not_tried) else ""
 
 
-def quotes_with_opinions(answer: Explanation) -> dict[ShownQuote, str]:
+def agreement_text_by_quote(answer: Explanation) -> dict[ShownQuote, str]:
     """Return the messages of other components, each once, with ganger's opinion, which may be empty."""
     quoted = [(each.said, each.agrees, each.status) for each in findings_to_show(answer) if each.said]
     if (own := answer.scheduler) is not None and not answer.placed:

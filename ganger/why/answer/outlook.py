@@ -29,8 +29,8 @@ from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.ending_jobs import (
     WaitOutcome,
+    cause_that_outlasts_other_jobs,
     fits_when_jobs_end,
-    persistent_cause,
     pod_will_end,
     running_job_of,
     waits_only_for_other_jobs,
@@ -39,27 +39,27 @@ from ganger.why.checks.common.free_room import FreeRoom
 from ganger.why.checks.competing_jobs import (
     CompetingJobs,
     competing_jobs_for,
-    job_in_question,
+    job_of_asked_object,
     scarcest_resource,
 )
 from ganger.why.counterfactuals.protected_pods import is_system_pod
 
 
-def with_outlook(
+def with_outlook_in_headline(
     case: Case, findings: Sequence[Finding], waiting: WaitOutcome = WaitOutcome.NOT_TESTED
 ) -> list[Finding]:
-    """Return `findings`, whose headline gives the outlook."""
-    found = [_with_never_clause(case, each, findings) for each in findings]
-    if waits_only_for_other_jobs(found):
-        found = _with_wait_outlook(case, found, waiting)
+    """Return `findings` with a headline that states if the job waits its turn or can never start."""
+    updated = [_with_never_starts_clause(case, each, findings) for each in findings]
+    if waits_only_for_other_jobs(updated):
+        updated = _with_wait_outlook(case, updated, waiting)
     if (
-        found
-        and found[0].is_used_by_others is False
-        and _is_headline_uncertain(found)
-        and not _can_never_start(case, found[0], found)
+        updated
+        and updated[0].is_used_by_others is False
+        and _is_headline_uncertain(updated)
+        and not _can_never_start(case, updated[0], updated)
     ):
-        found[0] = replace(found[0], is_used_by_others=None)
-    return found
+        updated[0] = replace(updated[0], is_used_by_others=None)
+    return updated
 
 
 def _is_headline_uncertain(findings: Sequence[Finding]) -> bool:
@@ -74,7 +74,7 @@ def _is_headline_uncertain(findings: Sequence[Finding]) -> bool:
 def _with_wait_outlook(case: Case, findings: list[Finding], waiting: WaitOutcome) -> list[Finding]:
     """Return `findings` with a headline on whether the job waits its turn, or waits in vain."""
     main, is_single = findings[0], case.level > 0 and case.shared is None
-    if waiting is not WaitOutcome.HELPS and (lasting := persistent_cause(findings)) is not None:
+    if waiting is not WaitOutcome.HELPS and (lasting := cause_that_outlasts_other_jobs(findings)) is not None:
         if _may_have_more_capacity(case, lasting, findings):
             return findings
         summary = (*main.summary, "; after that, ", *lasting.summary)
@@ -107,7 +107,7 @@ def _can_never_start(case: Case, finding: Finding, findings: Sequence[Finding]) 
     )
 
 
-def _with_never_clause(case: Case, finding: Finding, findings: Sequence[Finding]) -> Finding:
+def _with_never_starts_clause(case: Case, finding: Finding, findings: Sequence[Finding]) -> Finding:
     if _can_never_start(case, finding, findings):
         return replace(finding, summary=(*finding.summary, ", even if all other jobs end"))
     return finding
@@ -117,14 +117,14 @@ def _may_have_more_capacity(case: Case, finding: Finding, findings: Sequence[Fin
     """Return True if there may be more room than on the nodes that were read."""
     if finding.stage is not Stage.SCHEDULING or case.state.observed is None:
         return False
-    from ganger.why.checks.common.scale_up import scale_up_answers
+    from ganger.why.checks.common.scale_up import autoscaler_replies_to_pods
 
     placing = (each for each in findings if each.stage is Stage.SCHEDULING and not each.is_about_unread)
     if any(each.status is Effect.UNKNOWN or each.not_judged for each in placing):
         return True
     state = case.state
     lacks_nodes = state.cached(unread_nodes, state.position, lambda: bool(unread_nodes(case.cluster, state)))
-    return lacks_nodes or bool(scale_up_answers(case))
+    return lacks_nodes or bool(autoscaler_replies_to_pods(case))
 
 
 def _may_clear_by_waiting(finding: Finding) -> bool:
@@ -148,8 +148,8 @@ def _mark_waiting_futile(main: Finding, findings: Sequence[Finding]) -> list[Fin
 
 def _with_queue_position(case: Case, main: Finding) -> Finding:
     """Return `main` with the job's queue position, and with the remedy to wait."""
-    line, overtakers = competing_jobs_for(case, main), _describe_overtakers(case, main)
-    ahead = () if line is None else line.ahead
+    competitors, overtakers = competing_jobs_for(case, main), _describe_overtakers(case, main)
+    ahead = () if competitors is None else competitors.ahead
     if len(ahead) > (
         main.code in (*BEHIND_CODES, Code.SCHEDULING_HELD_FOR_ANOTHER)
     ):  # these name one job already
@@ -157,35 +157,40 @@ def _with_queue_position(case: Case, main: Finding) -> Finding:
         main = main.with_clauses_after_first([(count, *join_first_few((job,) for job in ahead))])
     others = [each for each in main.remedies if each.kind != WAIT_FOR_JOBS]
     wait = next((each for each in main.remedies if each.kind == WAIT_FOR_JOBS), None)
-    wait = _with_position_or_wait_time(case, wait or Remedy(kind=WAIT_FOR_JOBS, phrase=()), line)
+    wait = _with_position_or_free_by_time(case, wait or Remedy(kind=WAIT_FOR_JOBS, phrase=()), competitors)
     remedies = [_with_deadline_warning(case, wait), *others]
     if overtakers and (stop := _anti_overtaking_remedy(case, main)) is not None:
         remedies = [stop, *(each for each in remedies if each.kind != USE_GPU_POLICY)]
     cause = () if ahead and main.code == Code.QUEUE_BEHIND_ANOTHER else ("; ", *main.summary)
     return replace(
-        main, summary=(_describe_queue_position(line, overtakers), *cause), remedies=tuple(remedies)
+        main, summary=(_describe_queue_position(competitors, overtakers), *cause), remedies=tuple(remedies)
     )
 
 
-def _describe_queue_position(line: CompetingJobs | None, overtakers: str) -> str:
-    behind = f"behind {count_noun(len(line.ahead), 'job')}" if line and line.ahead else ""
+def _describe_queue_position(competitors: CompetingJobs | None, overtakers: str) -> str:
+    behind = (
+        f"behind {count_noun(len(competitors.ahead), 'job')}" if competitors and competitors.ahead else ""
+    )
     if overtakers:
         return f"it waits{behind and f' {behind}'}, and {overtakers} overtook it"
-    if line is None or behind:
+    if competitors is None or behind:
         return f"it waits its turn{behind and f', {behind}'}"
-    return f"it waits its turn, first {f'of {len(line.behind) + 1} jobs' if line.behind else 'in line'}"
+    return (
+        f"it waits its turn, "
+        f"first {f'of {len(competitors.behind) + 1} jobs' if competitors.behind else 'in line'}"
+    )
 
 
-def _with_position_or_wait_time(case: Case, wait: Remedy, line: CompetingJobs | None) -> Remedy:
+def _with_position_or_free_by_time(case: Case, wait: Remedy, competitors: CompetingJobs | None) -> Remedy:
     """Add the queue position to `wait`; if no job is ahead, the time by which time limits free room."""
-    if line is not None and line.ahead:
+    if competitors is not None and competitors.ahead:
         words = wait.phrase or ("wait for the jobs ahead",)
-        return replace(wait, phrase=(*words, f"; it is {ordinal(len(line.ahead) + 1)} in line"))
+        return replace(wait, phrase=(*words, f"; it is {ordinal(len(competitors.ahead) + 1)} in line"))
     words = wait.phrase or ("wait until running jobs end",)
     keys = (edit.key for edit in wait.edits if isinstance(edit, DeleteObject) and edit.kind == "Pod")
     pods = [pod for key in keys if (pod := case.state.pods.get(key)) and not pod.terminal]
     if (
-        (line is None and wait.rivals)
+        (competitors is None and wait.rivals)
         or not wait.proved
         or (end := latest_deadline(case.state, pods, case.now)) is None
     ):
@@ -209,7 +214,7 @@ def _with_deadline_warning(case: Case, wait: Remedy) -> Remedy:
 
 
 def wait_history_of_case(case: Case) -> WaitSummary:
-    """Return the wait of the job's Pod or group, with those that have overtaken it."""
+    """Return since when the job's Pod or group waits, and which jobs have overtaken it."""
     return WaitSummary() if case.record is None else summarize_wait(case.cluster, case.state, case.record)
 
 
@@ -219,10 +224,10 @@ def _describe_overtakers(case: Case, main: Finding) -> str:
     if queued is not None and main.stage is Stage.QUEUE:
         from ganger.domain.quota.objects import total_request
 
-        own, resource = queued.workload, scarcest_resource(queued) or ""
-        flavors = queued.usable_flavors(own)
+        workload, resource = queued.workload, scarcest_resource(queued) or ""
+        flavors = queued.usable_flavors(workload)
         count = sum(
-            each.created_us > own.created_us and each.priority <= own.priority
+            each.created_us > workload.created_us and each.priority <= workload.priority
             for each in queued.objects.workloads.values()
             if each.reservation and each.reservation.cluster_queue == queued.admission.cluster_queue
             if total_request(each.pod_sets, resource)
@@ -276,7 +281,7 @@ def _resource_users_clauses(case: Case, main: Finding, *, only_lasting: bool) ->
             and not (only_lasting and pod_will_end(case, pod))
         ):
             used.setdefault(running_job_of(case, pod), []).append(pod)
-    used.pop(job_in_question(case), None)
+    used.pop(job_of_asked_object(case), None)
     amounts = Counter(
         {job: sum(pod.spec.shape.requested(resource) for pod in pods) for job, pods in used.items()}
     )

@@ -15,12 +15,12 @@ from ganger.history.wait import MAX_LISTED_JOBS
 from ganger.why.answer.explanation import HelpfulChange
 
 
-def helpful_changes(remedies: Iterable[Remedy], audience: Audience) -> tuple[HelpfulChange, ...]:
-    """`remedies` as `wouldHelp` has them, without what `audience` may not see."""
-    return tuple(_to_helpful_change(remedy, audience) for remedy in remedies)
+def render_remedies(remedies: Iterable[Remedy], audience: Audience) -> tuple[HelpfulChange, ...]:
+    """Render `remedies` for the field `wouldHelp`, without what `audience` may not see."""
+    return tuple(_render_remedy(remedy, audience) for remedy in remedies)
 
 
-def _to_helpful_change(remedy: Remedy, audience: Audience) -> HelpfulChange:
+def _render_remedy(remedy: Remedy, audience: Audience) -> HelpfulChange:
     named = (*remedy.subjects, *(ref.subject for ref in refs_in([remedy.phrase])))
     is_safe = (
         remedy.proved or remedy.then_waits or not any(isinstance(each, DeleteObject) for each in remedy.edits)

@@ -34,15 +34,15 @@ def status_of(case: Case, analysis: Analysis, findings: Sequence[Finding]) -> Sc
     unit, status = case.unit, SchedulingStatus.from_analysis(analysis)
     if elsewhere := first_finding_with_code(findings, Code.QUEUE_FINISHED, Code.QUEUE_SENT_ELSEWHERE):
         return replace(status, notes=elsewhere.clauses, quorum=None)  # it lacks no Pods here
-    if unit is None or unit.standing is SchedulingState.DONE:
+    if unit is None or unit.scheduling_state is SchedulingState.DONE:
         if unit is not None and status.verdict is VerdictKind.GATED and is_workload_admitted(case):
             notes = (("its Workload is admitted",), *status.notes)
             status = replace(status, verdict=VerdictKind.PENDING, notes=notes)
         if status.verdict is VerdictKind.SCHEDULED and case.cached(gang_shortfall) is not None:
             status = replace(status, verdict=VerdictKind.PARTLY_SCHEDULED)
-        status = _with_other_stage_note(case, status, analysis, findings)
+        status = _with_non_scheduling_cause_note(case, status, analysis, findings)
     elif not unit.is_scheduled_by_ganger:
-        status = _reported_status(unit, status, findings)
+        status = _status_for_other_scheduler(unit, status, findings)
         # Its scheduler takes no refusal back.
         if chosen := first_finding_with_code(findings, Code.BINDING_WAITS_FOR_BINDER):
             verdict = VerdictKind.WAITING_ON_BINDING
@@ -50,15 +50,15 @@ def status_of(case: Case, analysis: Analysis, findings: Sequence[Finding]) -> Sc
         if over := first_finding_with_code(findings, *GANG_QUEUE_CODES):
             path = (unit.record.subject,)
             status = replace(status, cause=RootCause(kind=CauseKind.QUOTA, path=path, clauses=over.clauses))
-    return status if unit is None or unit.is_scheduled_by_ganger else _with_past_preemption(unit, status)
+    return status if unit is None or unit.is_scheduled_by_ganger else _with_past_preemption_note(unit, status)
 
 
 def first_finding_with_code(findings: Sequence[Finding], *codes: str) -> Finding | None:
-    """Return the finding with the earliest of `codes` that occurs; None if none does."""
+    """Return a finding with one of `codes`, preferring earlier codes; None if there is none."""
     return next((each for code in codes for each in findings if each.code == code), None)
 
 
-def _with_other_stage_note(
+def _with_non_scheduling_cause_note(
     case: Case, status: SchedulingStatus, analysis: Analysis, findings: Sequence[Finding]
 ) -> SchedulingStatus:
     """Add a note on a cause before or after scheduling, for a job of which no Pod waits for a node."""
@@ -71,7 +71,7 @@ def _with_other_stage_note(
     return replace(status, notes=(*notes, headline.sentence))
 
 
-def _reported_status(
+def _status_for_other_scheduler(
     unit: SchedulingUnit, status: SchedulingStatus, findings: Sequence[Finding]
 ) -> SchedulingStatus:
     """Return the status of Pods that wait for another scheduler or for a queue."""
@@ -91,18 +91,18 @@ def _reported_status(
             name=words.scheduler, reason=words.reason, message=words.message, since=rfc3339(words.since)
         )
         status = replace(status, scheduler=scheduler, attempts=max(status.attempts, words.attempts))
-    match unit.standing:
+    match unit.scheduling_state:
         case SchedulingState.NOT_ADMITTED:
             return _not_admitted_status(unit, status, findings)
         case SchedulingState.REFUSED:
             return _refused_status(unit, status)
-        case SchedulingState.GATED if (gate := reported.claim_gate) is not None:
+        case SchedulingState.GATED if (gate := reported.missing_resource_claim_gate) is not None:
             gated = replace(status, verdict=VerdictKind.GATED, summary=(gate.text,), hold=gate)
             return replace(gated, cause=None, is_queue_known=False)
         case SchedulingState.GATED:
             return replace(status, summary=(reported.message,)) if reported.message else status
         case _:
-            return _not_refused_status(unit, status, findings)
+            return _fits_or_unknown_status(unit, status, findings)
 
 
 def _not_admitted_status(
@@ -166,7 +166,7 @@ def _refused_status(unit: SchedulingUnit, status: SchedulingStatus) -> Schedulin
     return replace(status, at=at, summary=summary, attempt=None, is_queue_known=False)
 
 
-def _not_refused_status(
+def _fits_or_unknown_status(
     unit: SchedulingUnit, status: SchedulingStatus, findings: Sequence[Finding]
 ) -> SchedulingStatus:
     """Return the status of Pods that ganger would start, or of which it cannot tell."""
@@ -184,7 +184,7 @@ def _not_refused_status(
             return replace(
                 status, verdict=VerdictKind.WAITING_ON_BINDING, notes=((opinion.awaited_claim_text or "",),)
             )
-    elif unit.standing is SchedulingState.FITS and (reasons := reported.unjudged_reasons):
+    elif unit.scheduling_state is SchedulingState.FITS and (reasons := reported.unjudged_reasons):
         kind, pods = kind_of_reason(reasons[0]), tuple(pod.name for pod in unit.pods)
         guess = (f"probably {describe_unjudged_factor(kind.value)}: {', '.join(reasons)}",)
         cause = RootCause(kind=kind, path=(unit.record.subject,), clauses=(guess,), pods=pods)
@@ -192,7 +192,7 @@ def _not_refused_status(
     return status
 
 
-def _with_past_preemption(unit: SchedulingUnit, status: SchedulingStatus) -> SchedulingStatus:
+def _with_past_preemption_note(unit: SchedulingUnit, status: SchedulingStatus) -> SchedulingStatus:
     """Add a note on a past preemption. A gang below its minimum since then is partly scheduled."""
     cluster, state, record, quorum = unit.cluster, unit.state, unit.record, status.quorum
     verdict, lost = status.verdict, None

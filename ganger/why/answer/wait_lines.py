@@ -32,8 +32,8 @@ def _format_age(explanation: Explanation, time: str | None) -> str:
     return format_duration(passed) if passed >= SECOND else ""
 
 
-def describe_wait(explanation: Explanation, *, exact: bool = True) -> str:
-    """`since 2026-01-14T06:43:08Z (9d7h), 85 attempts`; empty if it does not wait, or no time is known."""
+def describe_wait_time_and_attempts(explanation: Explanation, *, exact: bool = True) -> str:
+    """Return text like `since 2026-01-14T06:43:08Z (9d7h), 85 attempts`; empty without a known wait."""
     if explanation.waiting_since is None or not parse_rfc3339(explanation.at.time):
         return ""
     tried = count_noun(explanation.attempts, "attempt") if explanation.attempts else ""
@@ -54,11 +54,11 @@ def resource_user_lines(explanation: Explanation, *, exact: bool) -> list[str]:
 
 def describe_overtakers(explanation: Explanation, *, exact: bool) -> str:
     """Describe the jobs that were created later and started first; empty if there are none."""
-    found = explanation.overtaken_by
-    if not found:
+    overtakers = explanation.overtaken_by
+    if not overtakers:
         return ""
-    largest = _describe_overtaker(explanation, max(found, key=lambda each: each.pods), exact=exact)
-    count = len(found) + explanation.more_overtakers
+    largest = _describe_overtaker(explanation, max(overtakers, key=lambda each: each.pods), exact=exact)
+    count = len(overtakers) + explanation.more_overtakers
     if count == 1:
         return f"{largest}, which was created later"
     least = "at least " if explanation.overtakers_cut_off else ""
@@ -66,7 +66,7 @@ def describe_overtakers(explanation: Explanation, *, exact: bool) -> str:
 
 
 def describe_retry_triggers(events: tuple[str, ...]) -> str:
-    """The changes after which the object is tried again, from their types of `events`."""
+    """Describe in words the event types `events`, after which the object is tried again."""
     if len(events) == 1 and events[0].endswith("GroupAdded"):
         return f"its {events[0].removesuffix('Added')} is created"
     if events[:2] == ("PodAdded", "PodGroupUpdated"):
@@ -110,7 +110,7 @@ def _describe_overtaker(explanation: Explanation, each: Overtaker, *, exact: boo
 
 
 def _format_job_name(each: Holder | Overtaker, namespace: str | None) -> str:
-    """`Job llama`, or `Job other/llama` in another namespace."""
+    """Return `Job llama`, or `Job other/llama` for a job in another namespace."""
     kind, there, name = (each.workload or each.object).split("/")
     return f"{kind} {name}" if there == namespace else f"{kind} {there}/{name}"
 

@@ -9,7 +9,7 @@ from ganger.why.trial.setbacks import is_termination_overdue
 
 
 class Shortfall(NamedTuple):
-    """`counted` Pods of `group` count toward its minimum; for a CompositePodGroup, they are whole groups."""
+    """A gang below its minimum, and how many members count: Pods, or a CompositePodGroup's whole groups."""
 
     group: Group
     counted: int

@@ -23,7 +23,7 @@ from ganger.domain.workloads.trimming.declaration import ReadKind
 from ganger.history.lookup.jobs import job_of
 from ganger.why.case.scheduling_unit import SchedulingUnit
 from ganger.why.explaining.analysis import Analysis
-from ganger.why.trial.dry_run_scheduler import SharedCopy
+from ganger.why.trial.dry_run_scheduler import SharedStateCopy
 from ganger.why.trial.trial import Trial
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
@@ -35,7 +35,7 @@ T = TypeVar("T")
 
 @dataclass(frozen=True)
 class Case:
-    """The job `ref` in `state`, at `now` in microseconds. Checks only read it. It caches its results.
+    """The input of all checks: the job `ref` in `state`, at `now` in microseconds, with cached results.
 
     On a copy of the cluster, `state` has gone on from the position `forked_at` of the log, and `made` has the
     manifests since. What others reported is then about the cluster without the change, which `original` has.
@@ -49,7 +49,7 @@ class Case:
     forked_at: int | None = None
     made: Mapping[int, Mapping[str, Any]] | None = None
     original: "Case | None" = None
-    shared: SharedCopy | None = None
+    shared: SharedStateCopy | None = None
     """Set where all jobs are asked about. Then no check may need a State of its own."""
 
     @cached_property
@@ -61,7 +61,6 @@ class Case:
         return OwnerLookup.for_cluster(self.cluster, self.manifests_at, self.forked_at)
 
     def job_of(self, record: Pod | Group) -> Ref:
-        """Return the job of a Pod or a group of `state`."""
         return job_of(self.cluster, self.state, record, self.makers)
 
     @cached_property
@@ -102,7 +101,7 @@ class Case:
         waiting = {pod.spec.scheduler for pod in self.job.pods if pod.bound_to is None and not pod.terminal}
         return bool(waiting) and waiting.isdisjoint(self.state.schedules)
 
-    def for_its_scheduler(self) -> "Case":
+    def with_foreign_pods_queued(self) -> "Case":
         """Return a Case that also queues the Pods of other schedulers, if the job waits only for those."""
         return (
             replace(self, state=fork_as_observed_only(self.state))
@@ -111,7 +110,6 @@ class Case:
         )
 
     def for_other_job(self, ref: Ref) -> "Case":
-        """Return the Case of another job at the same moment."""
         return self.cached_for_all_jobs(lambda _: replace(self, ref=ref), (Case.for_other_job, ref))
 
     def cached(self, compute: Callable[["Case"], T], key: Hashable = None) -> T:
@@ -133,11 +131,11 @@ class Case:
         return {}
 
     def trial(self) -> Trial:
-        """A new Trial that begins at `state`."""
+        """Return a new copy of the cluster at `state`, on which changes can be tested."""
         return Trial(self.cluster, self.state, self.now, self.made)
 
-    def on_trial(self, trial: Trial) -> "Case":
-        """The same question about `trial`, which began at `state`."""
+    def in_trial_state(self, trial: Trial) -> "Case":
+        """Return the Case of the same job in the changed cluster copy `trial`, which began at `state`."""
         forked_at = self.state.position if self.forked_at is None else self.forked_at
         return Case(
             self.cluster,
@@ -151,7 +149,7 @@ class Case:
         )
 
     def after_edits(self, edits: Sequence[Edit]) -> "Case | None":
-        """The same question after `edits`, when what they delete has gone.
+        """Return the Case of the same job on a copy with `edits`, whose deletions take effect at once.
 
         None if one is refused, or if the Pod or group that was asked about goes, too.
         """
@@ -164,20 +162,20 @@ class Case:
             return None
         if self.ref.kind in SCHEDULED_KINDS and record_of(trial.state, self.ref.kind, self.ref.key) is None:
             return None
-        return self.on_trial(trial)
+        return self.in_trial_state(trial)
 
     def manifests_at(self, positions: Sequence[int]) -> Mapping[int, Mapping[str, Any]]:
-        """The manifests of records of `state`, by their field `manifest`."""
+        """Return the manifests at the log `positions`, also those that were made on a copy."""
         made = self.made or {}
         logged = self.cluster.manifests_at({each for each in positions if each not in made})
         return {**logged, **{each: made[each] for each in positions if each in made}}
 
     def get(self, kind: ReadKind, name: str) -> dict[str, Any] | None:
-        """An object in the namespace of the job, or a cluster-wide one; None if the State lacks it."""
+        """Return the named object in the job's namespace, or a cluster-wide one; None if it is absent."""
         return find_manifest(self.state, kind, kind.kind.key_of(self.ref.namespace, name))
 
     def objects(self, kind: ReadKind) -> Iterator[dict[str, Any]]:
-        """The objects in the namespace of the job, or the cluster-wide ones, by name."""
+        """Yield the objects of `kind` in the job's namespace, or the cluster-wide ones, by name."""
         return manifests_of_kind(self.state, kind, self.ref.namespace if kind.kind.namespaced else "")
 
     def has_read_kind(self, kind: ReadKind) -> bool:

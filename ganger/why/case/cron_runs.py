@@ -18,24 +18,26 @@ def is_cron_job(case: Case) -> bool:
     )
 
 
-def cron_runs(case: Case) -> "CronRuns | str":
+def cron_runs_or_error(case: Case) -> "CronRuns | str":
     """Return the CronJob's runs, or why its schedule is not understood. Unrecorded runs are not missed."""
     from ganger.why.case.cron_schedules import compute_cron_runs
 
     manifest = case.job.parts[0].manifest or {}
     try:
         runs = compute_cron_runs(manifest, case.now)
-        return runs if runs.missed is None else compute_cron_runs(manifest, _recorded_until(case))
+        return runs if runs.missed is None else compute_cron_runs(manifest, _cron_jobs_recorded_until(case))
     except ValueError as error:
         return str(error)
 
 
 def may_miss_runs(case: Case) -> bool:
-    return is_cron_job(case) and (isinstance(runs := case.cached(cron_runs), str) or not runs.are_on_time)
+    return is_cron_job(case) and (
+        isinstance(runs := case.cached(cron_runs_or_error), str) or not runs.are_on_time
+    )
 
 
-def _recorded_until(case: Case) -> int:
-    """The last moment at which the log would have had a new run."""
+def _cron_jobs_recorded_until(case: Case) -> int:
+    """Return the last moment at which the recorder would have seen a new run."""
     log, resource = case.cluster.log, CronJobReader.declared.kind.resource
     recorded = log.last_recorder_commit_time()
     gaps = (each.gap for each in gaps_between(log, case.now, case.now))

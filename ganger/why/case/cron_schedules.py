@@ -71,7 +71,7 @@ def _clock_tolerance_us(spec: ManifestSection, last: int) -> int:
 
 def next_run_time(spec: ManifestSection, after: int) -> int | None:
     """The first time of the schedule after `after`; None if there is none. Raises as `compute_cron_runs`."""
-    schedule, zone = _schedule_and_zone(spec)
+    schedule, zone = _parse_schedule_and_zone(spec)
     try:
         parsed = parse_cron_schedule(schedule)
         if parsed.every_s:
@@ -82,7 +82,7 @@ def next_run_time(spec: ManifestSection, after: int) -> int | None:
     return None if found is None else int(found.timestamp()) * SECOND
 
 
-def _schedule_and_zone(spec: ManifestSection) -> tuple[str, tzinfo]:
+def _parse_schedule_and_zone(spec: ManifestSection) -> tuple[str, tzinfo]:
     schedule, name, field = spec.text("schedule"), spec.text("timeZone"), "timeZone"
     if not schedule:
         raise ValueError("spec.schedule: Required value")

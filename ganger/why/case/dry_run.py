@@ -14,13 +14,13 @@ from ganger.domain.describing.figures import format_subject
 from ganger.domain.state.queue import Lane
 from ganger.why.case.past_cluster import PastCluster
 from ganger.why.case.pending_pods import PendingPods
-from ganger.why.case.same_cause import is_same_cause
+from ganger.why.case.same_cause import messages_match_cause
 from ganger.why.case.scheduler_reports import SchedulerReports
 from ganger.why.explaining.analysis import Analysis
+from ganger.why.explaining.detail_levels import add_repeated_details
 from ganger.why.explaining.explain import explain
-from ganger.why.explaining.levels import add_repeated_details
 from ganger.why.explaining.repeated_attempt import RepeatedAttempt
-from ganger.why.trial.dry_run_scheduler import DryRunScheduler, Opinion, SharedCopy
+from ganger.why.trial.dry_run_scheduler import DryRunDecision, DryRunScheduler, SharedStateCopy
 
 
 class UnknownReason(NamedTuple):
@@ -34,7 +34,7 @@ class DryRunCycle:
     """A scheduling cycle for `unit` that binds nothing. Its analysis has the details of `level`."""
 
     def __init__(
-        self, unit: PendingPods, reported: SchedulerReports, level: int, shared: SharedCopy | None
+        self, unit: PendingPods, reported: SchedulerReports, level: int, shared: SharedStateCopy | None
     ) -> None:
         self.unit, self.reported, self._level, self._shared = unit, reported, level, shared
         self.cluster, self.state, self.group = unit.cluster, unit.state, unit.group
@@ -47,8 +47,8 @@ class DryRunCycle:
             )
         single = (
             self.state.is_observe_only
-            and self.reported.system is not None
-            and not self.reported.system.schedules
+            and self.reported.gang_system is not None
+            and not self.reported.gang_system.schedules
         )
         return DryRunScheduler(
             self.cluster,
@@ -60,28 +60,28 @@ class DryRunCycle:
         )
 
     @cached_property
-    def opinion(self) -> Opinion | None:
+    def opinion(self) -> DryRunDecision | None:
         """Return ganger's fresh decision, as if the unit were admitted; None if it cannot be tried."""
-        return self._scheduler.opinion_on(self.state)
+        return self._scheduler.decision_on(self.state)
 
     @cached_property
-    def _result_at_refusal_time(self) -> tuple[bool | None, Opinion | None]:
+    def _dry_run_at_refusal_time(self) -> tuple[bool | None, DryRunDecision | None]:
         now = self.opinion
         if self.reported.refusal is None:
             return None, now
         return self._scheduler.confirms_refusal(
             self.state, self.reported.refusal
-        ), self._scheduler.last_opinion
+        ), self._scheduler.last_decision
 
     @property
     def refuses_at_refusal_time(self) -> bool | None:
         """Return whether ganger refuses the unit as of the scheduler's refusal; None if there is none."""
-        return self._result_at_refusal_time[0]
+        return self._dry_run_at_refusal_time[0]
 
     @cached_property
     def agrees_with_scheduler(self) -> bool | None:
         """Return whether ganger refuses the unit as of the scheduler's refusal, and for the same cause."""
-        refused, opinion = self._result_at_refusal_time
+        refused, opinion = self._dry_run_at_refusal_time
         if not refused or opinion is None or not opinion.refuses:
             return refused
         found = self.refusal_analysis if opinion is self.opinion else self._analyze_opinion(opinion)
@@ -90,11 +90,11 @@ class DryRunCycle:
             *(refusal_messages(self.cluster, self.state, self.group) if self.group else ()),
         ]
         is_word_for_word = bool(found.summary) and any(each.startswith(found.summary) for each in messages)
-        return is_word_for_word or is_same_cause(found.cause, messages)
+        return is_word_for_word or messages_match_cause(found.cause, messages)
 
     @cached_property
-    def unread_input(self) -> UnknownReason | None:
-        """Return the unread objects that make ganger's refusal, or its failure to try, meaningless."""
+    def unread_input_reason(self) -> UnknownReason | None:
+        """Return which unread objects make ganger's refusal or failure to try meaningless; else None."""
         cluster, state, entity = self.cluster, self.state, self.unit.entity
         if state.observed is None:
             return None
@@ -114,10 +114,10 @@ class DryRunCycle:
             return None
         if (nodes := unread_nodes(cluster, state)) is not None and nodes.all_of_them:
             return UnknownReason(nodes.text, (UNREAD_NODES,))
-        if self.opinion.judged or self.reported.system is None:
+        if self.opinion.judged or self.reported.gang_system is None:
             return None
-        if level := find_topology_alias(state, self.reported.system, self.group):
-            kind = self.reported.system.topology_aliases
+        if level := find_topology_alias(state, self.reported.gang_system, self.group):
+            kind = self.reported.gang_system.topology_aliases
             text = f"no node has the label {level}, but a {kind}, which is not read, may have it as an alias"
             return UnknownReason(text, (kind,))
         return None
@@ -132,7 +132,7 @@ class DryRunCycle:
         )
 
     @property
-    def unread_fields(self) -> UnknownReason | None:
+    def unmodelled_fields_reason(self) -> UnknownReason | None:
         """Return the unmodelled fields that may refuse the unit although `opinion` has found room."""
         if not self.state.is_observe_only:
             return None
@@ -149,7 +149,7 @@ class DryRunCycle:
 
     @cached_property
     def refusal_analysis(self) -> Analysis:
-        """The analysis of `opinion`, which is a refusal."""
+        """Return the cause and details of the dry run's refusal. The dry run must have refused."""
         assert self.opinion is not None
         found = self._analyze_opinion(self.opinion)
         if not self._level or self.reported.gating_system is not None:
@@ -158,7 +158,7 @@ class DryRunCycle:
             found, RepeatedAttempt(self.opinion.as_recorded_attempt, self.opinion.before), self._level
         )
 
-    def _analyze_opinion(self, opinion: Opinion) -> Analysis:
+    def _analyze_opinion(self, opinion: DryRunDecision) -> Analysis:
         kind, key = self._scheduler.subject.split("/", 1)
         unread = PastCluster(self.cluster, self.state, self.unit.now).unread_nodes_of(self.unit.record)
         analysis = explain(

@@ -22,7 +22,7 @@ class _NoCommandError(Exception):
 
 
 def kubectl_commands_for(case: Case, edits: Sequence[Edit]) -> tuple[str, ...]:
-    """Commands that make all of `edits`; none if one of them has no command."""
+    """Return the commands that make all of `edits`; none if one edit has no command."""
     try:
         return tuple(dict.fromkeys(command for edit in edits for command in _commands_for_edit(case, edit)))
     except _NoCommandError:

@@ -32,9 +32,9 @@ _MAX_CACHED_CASES: Final = 500
 """The number of kinds of job whose first Case is cached. Each has its whole analysis."""
 
 
-def first_equal_case(case: Case) -> Case:
-    """The first Case of an equal job; else `case` itself."""
-    return case.cached(_earlier_equal_case) or case
+def representative_case(case: Case) -> Case:
+    """Return the first analysed Case of a job with the same demands and cause; else `case` itself."""
+    return case.cached(_find_earlier_equal_case) or case
 
 
 def pods_in_attempt_order(case: Case) -> list[Pod]:
@@ -55,7 +55,7 @@ def may_have_equal_jobs(case: Case) -> bool:
 
 
 def _all_pods_wait(case: Case, unit: SchedulingUnit, manifests: HasManifests) -> bool:
-    """Whether all its Pods exist and wait together, and nothing else is known of them."""
+    """Return True if all the job's Pods exist and wait together, with no Events, claims or Workload."""
     job, state = case.job, case.state
     if unit.entity is None or unit.entity.gate or job.missing or len(unit.pods) != len(job.pods):
         return False
@@ -74,7 +74,7 @@ def _all_pods_wait(case: Case, unit: SchedulingUnit, manifests: HasManifests) ->
 
 
 def _waits_in_kueue(case: Case, unit: SchedulingUnit) -> bool:
-    """Whether it is one suspended object whose Workload lacks quota, and no Pod of it was refused."""
+    """Return True if the job is one suspended object whose Workload lacks quota, with no refused Pod."""
     job = case.job
     if len(job.parts) != 1 or (facts := job.parts[0].facts) is None or not facts.suspended:
         return False
@@ -84,14 +84,14 @@ def _waits_in_kueue(case: Case, unit: SchedulingUnit) -> bool:
         unit.group,
     ):
         return False
-    return unit.standing is SchedulingState.NOT_ADMITTED and not unit.reported.waits_for_capacity
+    return unit.scheduling_state is SchedulingState.NOT_ADMITTED and not unit.reported.waits_for_capacity
 
 
-def _earlier_equal_case(case: Case) -> Case | None:
+def _find_earlier_equal_case(case: Case) -> Case | None:
     if not case.cached(may_have_equal_jobs) or (unit := case.unit) is None:
         return None
     if not case.job.pods:
-        first = _first_case_with_key(
+        first = _get_or_cache_case_by_key(
             case, (_job_equality_key(case), _templates_equality_key(case), _reported_refusal_key(case, unit))
         )
     else:
@@ -109,15 +109,17 @@ def _first_equal_refused_case(case: Case, unit: SchedulingUnit) -> Case:
     is_awake = not is_snapshot_without_history(state) and state.queue.is_woken(entity)
     likeness = _job_equality_key(case), pods, unit.group and _group_equality_key(unit.group), is_awake
     if not unit.is_scheduled_by_ganger:
-        first = _first_case_with_key(case, (likeness, _reported_refusal_key(case, unit)))
+        first = _get_or_cache_case_by_key(case, (likeness, _reported_refusal_key(case, unit)))
     elif (own := _queue_treatment_key(case, entity)) is None:
         return case
     else:
-        first = _first_case_by_attempt(case, unit, (likeness, own))
-    return first if first.unit is not None and first.unit.standing is SchedulingState.REFUSED else case
+        first = _first_case_with_equal_attempt(case, unit, (likeness, own))
+    return (
+        first if first.unit is not None and first.unit.scheduling_state is SchedulingState.REFUSED else case
+    )
 
 
-def _first_case_with_key(case: Case, likeness: Hashable) -> Case:
+def _get_or_cache_case_by_key(case: Case, likeness: Hashable) -> Case:
     firsts = case.cached_for_all_jobs(_new_case_cache)
     if likeness not in firsts and len(firsts) == _MAX_CACHED_CASES:
         del firsts[next(iter(firsts))]
@@ -191,22 +193,22 @@ def _queue_treatment_key(case: Case, entity: Entity) -> Hashable:
     return entity.namespace, entity.priority, kept_off
 
 
-def _first_case_by_attempt(case: Case, unit: SchedulingUnit, likeness: Hashable) -> Case:
+def _first_case_with_equal_attempt(case: Case, unit: SchedulingUnit, likeness: Hashable) -> Case:
     """Return the first equal Case. The last attempts must match too, unless a new attempt replaces them."""
     shared, entity = case.shared, unit.entity
     if shared is None or entity is None or any(pod.arrival > entity.snapshot for pod in unit.pods):
         return case
     if not case.state.gpu.holds:  # an earlier release may have held nodes without logging that
         likeness = likeness, attempt_in(shared.log.event(entity.last_attempt)).scheduler
-    first = _first_case_with_key(case, likeness)
-    if first.unit is not None and first.unit.refusal_now is not None:
+    first = _get_or_cache_case_by_key(case, likeness)
+    if first.unit is not None and first.unit.fresh_refused_attempt is not None:
         return first
-    return _first_case_with_key(
-        case, (likeness, _encode_without_names(attempt_in(shared.log.event(entity.findings_at))))
+    return _get_or_cache_case_by_key(
+        case, (likeness, _encode_attempt_without_names(attempt_in(shared.log.event(entity.findings_at))))
     )
 
 
-def _encode_without_names(attempt: GroupAttempted) -> bytes:
+def _encode_attempt_without_names(attempt: GroupAttempted) -> bytes:
     groups = [(replace(each, group="", fitted=(), untried=()), len(each.fitted)) for each in attempt.groups]
     shapes = [(replace(each, pods=()), len(each.pods)) for each in attempt.shapes]
     rest = (

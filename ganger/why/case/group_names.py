@@ -6,8 +6,8 @@ from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.why.case.case import Case
 
 
-def third_party_object_of(case: Case, group: Group) -> Ref | None:
-    """The object of another system that `group` is, or is a subgroup of; None if there is no such object."""
+def third_party_group_ref(case: Case, group: Group) -> Ref | None:
+    """Return the object of Volcano, KAI or the like that `group` is, or is a subgroup of; else None."""
     root = case.state.forest.ancestor_chain(group.kind, group.key).root or group
     system = gang_system_adapter(case.trial(), root)
     if system is None or not system.kinds:
@@ -16,8 +16,8 @@ def third_party_object_of(case: Case, group: Group) -> Ref | None:
 
 
 def subgroup_name(case: Case, group: Group) -> str:
-    """`subgroup decode`; empty if `group` is no part of another system's gang."""
-    whole = third_party_object_of(case, group) if group.parent is not None else None
+    """Return text like `subgroup decode`; empty if `group` is no part of another system's gang."""
+    whole = third_party_group_ref(case, group) if group.parent is not None else None
     return (
         ""
         if whole is None
@@ -26,8 +26,8 @@ def subgroup_name(case: Case, group: Group) -> str:
 
 
 def minimum_field_phrase(case: Case, group: Group) -> Phrase:
-    """`minMember of subgroup decode of PodGroup train`; empty if no field of another system has it."""
-    whole, part = third_party_object_of(case, group), subgroup_name(case, group)
+    """Name the third-party field with the minimum, as `minMember of PodGroup train`; empty if none."""
+    whole, part = third_party_group_ref(case, group), subgroup_name(case, group)
     if whole is None or whole.kind != POD_GROUP:
         return ()
     field = "minMember" if group.kind == POD_GROUP else "minSubGroup"
@@ -35,11 +35,11 @@ def minimum_field_phrase(case: Case, group: Group) -> Phrase:
 
 
 def group_titles_in_cluster(case: Case) -> dict[str, str]:
-    """By subject: what to call the groups of the job, where that differs from their kind and name."""
+    """Return display names by subject, for the job's groups that the cluster calls differently."""
     titles = {}
     for group in case.job.groups:
         root = case.state.forest.ancestor_chain(group.kind, group.key).root if group.foreign else None
-        if root is None or group.subject in titles or (whole := third_party_object_of(case, root)) is None:
+        if root is None or group.subject in titles or (whole := third_party_group_ref(case, root)) is None:
             continue
         for each in case.state.forest.tree(root).groups():
             if whole.subject != each.subject:

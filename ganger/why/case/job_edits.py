@@ -20,7 +20,7 @@ from ganger.domain.workloads.jobs.reader import FieldPath, JobPart, PodRole
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.domain.workloads.trimming.trimmed_objects import KAI_MINIMUM
 from ganger.why.case.case import Case
-from ganger.why.case.group_names import annotations_of, minimum_field_phrase, third_party_object_of
+from ganger.why.case.group_names import annotations_of, minimum_field_phrase, third_party_group_ref
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.counterfactuals.deletions import deletion_remedy
 
@@ -33,7 +33,7 @@ _BUILT_IN_API_GROUPS: Final = ("apps", "batch")
 def template_edits(
     job: JobPart, paths: Sequence[FieldPath], change: Callable[[Manifest], object]
 ) -> tuple[Edit, ...]:
-    """The edit that makes `change` in each template at `paths`; none if a controller composes one of them."""
+    """Return the edit that applies `change` to each template at `paths`; none if one is composed."""
 
     def rewrite(manifest: Manifest) -> None:
         for path in dict.fromkeys(paths):
@@ -68,7 +68,7 @@ def delete_jobs_remedy(jobs: Sequence[JobView], edits: Iterable[Edit]) -> Remedy
 
 def fewer_pods_remedy(case: Case, *, by: int) -> Remedy | None:
     """Return a remedy that shrinks the job's largest role; None without a size field, or if none is left."""
-    if (top := _top_level_part(case)) is None:
+    if (top := _asked_top_level_object(case)) is None:
         return None
     roles = () if top.facts is None or top.facts.is_autoscaled else top.facts.roles
     role = max(roles, key=lambda each: each.number, default=None)
@@ -76,7 +76,7 @@ def fewer_pods_remedy(case: Case, *, by: int) -> Remedy | None:
         return None
     total = sum(each.number for each in roles)
     labelled = [each for each in roles if _role_label_minimum(each) > total - by]
-    if _fixed_minimum(case, top) > total - by:
+    if _size_independent_minimum(case, top) > total - by:
         return None
     if any(_role_label_minimum(each) > total or not each.path for each in labelled):
         return None  # other jobs are in its gang, or the label is not its user's
@@ -125,12 +125,12 @@ def fewer_pods_remedy(case: Case, *, by: int) -> Remedy | None:
     return None
 
 
-def lower_at_source_remedy(case: Case, remedy: Remedy) -> Remedy | None:
+def lower_minimum_at_source_remedy(case: Case, remedy: Remedy) -> Remedy | None:
     """Redirect `remedy`, which lowers another system's gang minimum, to where its user has set that.
 
     Return None if an operator derives the minimum, or if the group is Kubernetes' own.
     """
-    if (in_label := _lower_label_remedy(case, remedy)) is not None:
+    if (in_label := _lower_minimum_label_remedy(case, remedy)) is not None:
         return in_label
     group = case.state.group_of(remedy.subjects[0])
     if group is None or not (where := describe_minimum_source(case, group)):
@@ -138,7 +138,7 @@ def lower_at_source_remedy(case: Case, remedy: Remedy) -> Remedy | None:
     words = ("lower ", *where, f" from {group.min_count} to {remedy.after}")
     if _has_owner(case, group):
         return replace(remedy, phrase=(*words, ", and submit it again"))
-    whole, system = third_party_object_of(case, group), gang_system_adapter(case.trial(), group)
+    whole, system = third_party_group_ref(case, group), gang_system_adapter(case.trial(), group)
     if whole is not None and system is not None and group.parent is None and group.kind == POD_GROUP:
         size, api = int(remedy.after or 0), min(system.kinds)[0]
         return replace(
@@ -149,7 +149,7 @@ def lower_at_source_remedy(case: Case, remedy: Remedy) -> Remedy | None:
 
 def describe_minimum_source(case: Case, group: Group) -> Phrase:
     """Describe where the user has set the minimum of another system's `group`; empty if unknown."""
-    top = _top_level_part(case) or next(iter(case.job.parts), None)
+    top = _asked_top_level_object(case) or next(iter(case.job.parts), None)
     if top is not None and _minimum_from_label(case, group, top):
         return ("the label min-available of ", top.ref)
     if can_lower_group_minimum(case, group.subject):
@@ -161,12 +161,12 @@ def describe_minimum_source(case: Case, group: Group) -> Phrase:
     return ()
 
 
-def _lower_label_remedy(case: Case, remedy: Remedy) -> Remedy | None:
+def _lower_minimum_label_remedy(case: Case, remedy: Remedy) -> Remedy | None:
     """Redirect `remedy`, which lowers a gang's minimum, to the job's template label; None if it has none.
 
     A job that is as large as its label gets smaller with it, so that no Pod is left waiting.
     """
-    group, top = case.state.group_of(remedy.subjects[0]), _top_level_part(case)
+    group, top = case.state.group_of(remedy.subjects[0]), _asked_top_level_object(case)
     if (
         group is None
         or top is None
@@ -201,7 +201,7 @@ def _role_label_minimum(role: PodRole) -> int:
 
 
 def _can_edit_template_labels(top: JobPart) -> bool:
-    """The labels in the template of a Job can change only while it is suspended and has no start time."""
+    """Return True for a Job that is suspended and has no start time: only then can its labels change."""
     if top.declared is not BatchJobReader.declared or top.manifest is None:
         return False
     return bool(top.manifest["spec"].get("suspend")) and not (top.manifest.get("status") or {}).get(
@@ -209,8 +209,7 @@ def _can_edit_template_labels(top: JobPart) -> bool:
     )
 
 
-def _fixed_minimum(case: Case, top: JobPart) -> int:
-    """Return how many Pods the job needs, whatever its size is."""
+def _size_independent_minimum(case: Case, top: JobPart) -> int:
     has_operator = top.declared is not None and top.declared.kind.group not in _BUILT_IN_API_GROUPS
     minimums = (
         group.min_count
@@ -223,7 +222,7 @@ def _fixed_minimum(case: Case, top: JobPart) -> int:
 
 
 def can_lower_group_minimum(case: Case, subject: str) -> bool:
-    """Whether the user can lower the minimum in the group `subject` itself."""
+    """Return True if the user can edit the minimum in the group itself, and nothing would undo that."""
     group = case.state.group_of(subject)
     if group is None or group.policy != "gang":
         return False
@@ -244,7 +243,7 @@ def lower_job_minimum_remedy(case: Case, remedy: Remedy) -> Remedy | None:
 
     None if the job has no such field.
     """
-    top = _top_level_part(case) or next(
+    top = _asked_top_level_object(case) or next(
         iter(dataclasses.replace(case, ref=Ref.parse(remedy.subjects[0])).job.parts), None
     )
     if top is None or top.declared is None or top.facts is None or not top.facts.minimum_at:
@@ -265,7 +264,7 @@ def lower_job_minimum_remedy(case: Case, remedy: Remedy) -> Remedy | None:
 
 def follow_up_step_clause(case: Case, *, is_template: bool) -> Phrase:
     """Describe the extra step by which a change of the template, or else of the size, reaches the Pods."""
-    top = _top_level_part(case)
+    top = _asked_top_level_object(case)
     if (reader := None if top is None else top.reader) is None:
         return ()
     if reader.in_the_way:
@@ -277,7 +276,7 @@ def follow_up_step_clause(case: Case, *, is_template: bool) -> Phrase:
     return (", and submit it again",) if (is_fixed if is_template else reader.keeps_its_size) else ()
 
 
-def _top_level_part(case: Case) -> JobPart | None:
+def _asked_top_level_object(case: Case) -> JobPart | None:
     parts = case.job.parts
     return parts[0] if parts and parts[0].ref == case.ref else None
 

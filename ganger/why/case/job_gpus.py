@@ -17,18 +17,18 @@ from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.why.case.case import Case
 
 PodCountAndGpus: TypeAlias = tuple[int, PodGpus]
-"""So many Pods, and the GPUs of each."""
+"""A number of Pods, and the GPUs of each."""
 
 
 @once_per_state
-def gpu_counts_for(state: State) -> GpuCounts:
+def gpu_counter_for(state: State) -> GpuCounts:
     """Return the GpuCounts of `state`. They get a weak proxy, or the cache would retain `state` for ever."""
     return GpuCounts(cast(State, proxy(state)))
 
 
 def gpus_per_pod(case: Case, pods: Sequence[Pod]) -> Iterator[PodCountAndGpus]:
     """Yield `(1, GPUs)` for each Pod. A manifest is read only if it may ask for a part of a GPU."""
-    counts, unsure = gpu_counts_for(case.state), []
+    counts, unsure = gpu_counter_for(case.state), []
     for pod in pods:
         found = counts.of_pod(pod)
         if scheduler_allows_fractions(pod.spec) and (found is NO_GPUS or pod.spec.entries):
@@ -46,7 +46,7 @@ def gpus_per_pod(case: Case, pods: Sequence[Pod]) -> Iterator[PodCountAndGpus]:
 def gpus_of_template(case: Case, number: int, template: Mapping[str, Any]) -> PodCountAndGpus:
     """Return `number` and the GPUs of one Pod of `template`. An invalid template has no GPUs."""
     with suppress(GangerError, ValueError):
-        return number, gpu_counts_for(case.state).of_template(case.ref.namespace, template)
+        return number, gpu_counter_for(case.state).of_template(case.ref.namespace, template)
     return number, NO_GPUS
 
 

@@ -27,14 +27,18 @@ from ganger.history.lookup.find import found_in_clause, namespaces_with_name
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
 from ganger.why.explaining.analysis import Analysis
+from ganger.why.explaining.detail_levels import (
+    add_repeated_details,
+    with_eviction_details,
+    with_not_repeated_note,
+)
 from ganger.why.explaining.explain import (
     explain,
     explain_deleted,
-    explain_system_class,
+    explain_system_priority_class,
     last_attempt_position,
 )
-from ganger.why.explaining.levels import add_repeated_details, with_eviction_details, with_not_repeated_note
-from ganger.why.explaining.question import Binding, Evicted, ref_of
+from ganger.why.explaining.question import Binding, Evicted, build_object_ref
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
 from ganger.why.explaining.repeated_attempt import RepeatedAttempt, is_worth_repeating
 from ganger.worker.cluster import Cluster
@@ -43,8 +47,8 @@ from ganger.worker.object_views import Record, SystemClass, record_of, visible_r
 _UNREAD_PODS: Final = "the Pods of other namespaces were not read and are not counted, so less may be free"
 
 
-def with_attempt_details(cluster: Cluster, analysis: Analysis, level: int) -> Analysis:
-    """`analysis` with the details that repeating its attempt adds at `level`."""
+def with_replayed_attempt_details(cluster: Cluster, analysis: Analysis, level: int) -> Analysis:
+    """Return `analysis` with the details for `level` that come from running its logged attempt again."""
     if analysis.attempt is not None and (level > 1 or (level == 1 and is_worth_repeating(analysis))):
         again = _prepare_repeated_attempt(cluster, analysis.attempt.position)
         same = _repeat_matches_log(cluster, again)
@@ -59,22 +63,21 @@ def with_attempt_details(cluster: Cluster, analysis: Analysis, level: int) -> An
 
 
 def _repeat_matches_log(cluster: Cluster, again: RepeatedAttempt) -> bool:
-    """Whether repeating the attempt gives what the log has. Under the same rules it always does."""
+    """Return True if repeating the attempt gives the logged result, as it does under the same rules."""
     if parse_rules_revision(again.attempt.scheduler) == RULES:
         return True
-    return again.reproduces(
-        [cluster.event(each).payload for each in _batch_positions(cluster, again.recorded.position)]
+    return again.reproduces_events(
+        [cluster.event(each).payload for each in _positions_of_event_batch(cluster, again.recorded.position)]
     )
 
 
-def _batch_positions(cluster: Cluster, position: int) -> range:
+def _positions_of_event_batch(cluster: Cluster, position: int) -> range:
     """The positions of the batch that begins at `position`."""
     rest = takewhile(lambda stored: decode_line(stored.line).batch == position, cluster.log.read(position))
     return range(position, position + 1 + sum(1 for _ in rest))
 
 
 def _prepare_repeated_attempt(cluster: Cluster, position: int) -> RepeatedAttempt:
-    """The attempt at `position`, ready to be repeated."""
     recorded = _read_recorded_attempt(cluster, position)
     return RepeatedAttempt(recorded, cluster.state_at(recorded.attempt.snapshot))
 
@@ -126,7 +129,7 @@ class PastCluster:
         return analysis
 
     def unread_nodes_of(self, record: Record) -> frozenset[str]:
-        """The Nodes of its Pods that were never read. They are not gone."""
+        """Return the nodes of the Pods of `record` that were never read, as opposed to deleted."""
         state = self.state
         if state.observed is None or not isinstance(record, Pod | Group):
             return frozenset()
@@ -138,7 +141,7 @@ class PastCluster:
         """Analyze an object that the State lacks; also return the cluster it last had. Raises NotFound."""
         system = visible_record_of(self.state, kind.name, key)
         if isinstance(system, SystemClass):
-            return explain_system_class(self.state, key, system.body, now=self.now), None
+            return explain_system_priority_class(self.state, key, system.body, now=self.now), None
         return self._analyze_deleted_object(kind, key)
 
     def _find_eviction(self, record: Record) -> Evicted | None:
@@ -152,14 +155,15 @@ class PastCluster:
         is_marked = record.disruption is not None or self._runs_below_minimum(record)
         if not is_marked and (self.state.policy is None or isinstance(record, Pod)):
             return None
-        subject = record.subject if isinstance(record, Pod) else self._first_leaf_subject(record)
-        stored = self._newest_event(PodEvicted.__name__, subject, after=record.arrival)
+        subject = record.subject if isinstance(record, Pod) else self._eviction_event_subject(record)
+        stored = self._find_newest_event(PodEvicted.__name__, subject, after=record.arrival)
         if stored is None:
             return None
         event = self.cluster.event(stored.position).payload
         assert isinstance(event, PodEvicted)
         if not is_marked and (
-            not event.released or self._newest_event(NODE_ASSIGNMENT_TYPES, subject, after=stored.position)
+            not event.released
+            or self._find_newest_event(NODE_ASSIGNMENT_TYPES, subject, after=stored.position)
         ):
             return None
         return Evicted(
@@ -172,8 +176,8 @@ class PastCluster:
             return False
         return 0 < len(self.state.members_of(record.key).bound) < record.min_count
 
-    def _first_leaf_subject(self, group: Group) -> str:
-        """A subject of the events for an eviction of all Pods of a group."""
+    def _eviction_event_subject(self, group: Group) -> str:
+        """Return the subject of a leaf group under which the eviction of the whole `group` is logged."""
         leaves = self.state.leaf_group_keys(group.kind, group.key)
         evicted = [leaf for leaf in leaves if self.state.members_of(leaf).bound]
         return f"PodGroup/{(evicted or leaves or [group.key])[0]}"
@@ -195,14 +199,14 @@ class PastCluster:
         """The attempt that bound `pod`: the first event of the batch."""
         if pod.node is None or self.state.is_observe_only:
             return None
-        bound = self._newest_event(NODE_ASSIGNMENT_TYPES, pod.subject, after=pod.arrival)
+        bound = self._find_newest_event(NODE_ASSIGNMENT_TYPES, pod.subject, after=pod.arrival)
         return None if bound is None else decode_line(bound.line).batch
 
     def _binding_event(self, pod: Pod) -> StoredEvent | None:
         """The binding of `pod`; None if it has no node or was created on it."""
         if pod.bound_to is None:
             return None
-        return self._newest_event(BOUND_EVENT_TYPES, pod.subject, after=pod.arrival)
+        return self._find_newest_event(BOUND_EVENT_TYPES, pod.subject, after=pod.arrival)
 
     def _last_attempt_position(self, group: Group) -> int | None:
         """The last attempt of a group without waiting members: the one that bound its newest Pod."""
@@ -214,32 +218,32 @@ class PastCluster:
             position = self._binding_attempt_position(max(placed, key=_placement_time_key))
             if position is not None:
                 return position
-        found = self._newest_event(ATTEMPT, group.subject, after=group.arrival)
+        found = self._find_newest_event(ATTEMPT, group.subject, after=group.arrival)
         return None if found is None else found.position
 
-    def _newest_event(
+    def _find_newest_event(
         self, event_type: str | tuple[str, ...], subject: str, *, after: int = 0
     ) -> StoredEvent | None:
-        """The newest event of a type among those that concern `subject`."""
         return newest_event_of(self.cluster.log, event_type, subject, after=after, until=self.state.position)
 
     def _analyze_deleted_object(self, kind: Kind, key: str) -> "tuple[Analysis, PastCluster]":
-        gone = self._newest_event(f"{kind.name}Deleted", f"{kind.name}/{key}")
+        gone = self._find_newest_event(f"{kind.name}Deleted", f"{kind.name}/{key}")
         if gone is None:
             raise self._not_found_error(kind, key)
-        last = self._cluster_before(gone.position)
+        last = self._cluster_before_position(gone.position)
         record = record_of(last.state, kind.name, key)
         assert record is not None, "a deleted object existed before"
         attempt = last.deciding_attempt(kind, record)
         carried = self.cluster.log.position_before_start()
         if attempt is not None and isinstance(record, Group) and attempt.position > carried:
-            last = self._cluster_before(_batch_positions(self.cluster, attempt.position).stop)
+            last = self._cluster_before_position(
+                _positions_of_event_batch(self.cluster, attempt.position).stop
+            )
         at = LogMoment(position=self.state.position, time=rfc3339_micro(self.now))
-        ref = ref_of(kind.name, key, record.uid)
+        ref = build_object_ref(kind.name, key, record.uid)
         return explain_deleted(ref, at=at, position=gone.position, gone_us=gone.at, attempt=attempt), last
 
-    def _cluster_before(self, position: int) -> "PastCluster":
-        """The State right before the event at `position`."""
+    def _cluster_before_position(self, position: int) -> "PastCluster":
         state = self.cluster.state_at(position - 1)
         return PastCluster(self.cluster, state, state.at)
 

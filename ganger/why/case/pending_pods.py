@@ -8,14 +8,14 @@ from typing import Any
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.why.trial.dry_run_scheduler import entity_of, group_of
+from ganger.why.trial.dry_run_scheduler import own_or_pod_group, queue_entity_of
 from ganger.why.trial.trial import Trial
 from ganger.worker.cluster import Cluster
 
 
 @dataclass(frozen=True)
 class PendingPods:
-    """`record` at `now`, in the State of `trial`. `is_fork` if that is a changed copy."""
+    """A Pod or group, `record`, with the Pods that wait with it. `is_fork`: `trial` is a changed copy."""
 
     trial: Trial
     record: Pod | Group
@@ -32,16 +32,15 @@ class PendingPods:
 
     @cached_property
     def entity(self) -> Entity | None:
-        return entity_of(self.state, self.record)
+        return queue_entity_of(self.state, self.record)
 
     @cached_property
     def pods(self) -> tuple[Pod, ...]:
-        """The Pods that wait with it."""
         return () if self.entity is None else tuple(self.state.pending_pods_of(self.entity))
 
     @cached_property
     def group(self) -> Group | None:
-        return group_of(self.state, self.record)
+        return own_or_pod_group(self.state, self.record)
 
     @property
     def scheduler(self) -> str:

@@ -76,12 +76,11 @@ class PlannedJob(NamedTuple):
 
     @property
     def pods(self) -> list[Pod]:
-        """The Pods of `entity`."""
         return [] if self.entity is None else list(self.trial.state.pending_pods_of(self.entity))
 
 
-def planned_job(case: Case, placings: Mapping[str, QueueAdditions] | None = None) -> PlannedJob:
-    """The job of `case` with all its Pods. `placings` are by the name of a role, or for ALL_ROLES."""
+def plan_job_with_all_pods(case: Case, placings: Mapping[str, QueueAdditions] | None = None) -> PlannedJob:
+    """Return a cluster copy on which all Pods of the job exist. `placings` are by role, or ALL_ROLES."""
     return _JobPlanner(case, placings).plan() if placings else case.cached(_default_planned_job)
 
 
@@ -93,7 +92,7 @@ def gpu_policy_job_subject(case: Case) -> str | None:
 
 
 class NewPods(NamedTuple):
-    """The `events` with which Pods are made, or else the `reason` why they are not known.
+    """The `events` that create a job's Pods, or else the `reason` why the Pods are not known.
 
     `group` is the PodGroup that they join since the job has it already, if they name no gang themselves.
     """
@@ -113,18 +112,20 @@ def plan_new_pods(
     return _JobPlanner(case, placings or {}).create_pods(roles)
 
 
-def is_about_job(case: Case) -> bool:
+def is_asked_about_whole_job(case: Case) -> bool:
     """Whether a job was asked about, and not one of its Pods or groups."""
     return bool(case.job.parts) and case.job.parts[0].ref == case.ref
 
 
 def kueue_node_selector(case: Case) -> set[tuple[str, str]]:
-    """The entries that Kueue puts into the nodeSelector of the Pods of the job: the labels of its flavors."""
+    """Return the flavors' labels that Kueue adds to the nodeSelector of the job's Pods."""
     if (queued := queued_workload(case)) is None:
         return set()
-    from ganger.why.case.kueue.placing import flavor_placings_of
+    from ganger.why.case.kueue.placing import flavor_additions_by_pod_set
 
-    return {entry for each in flavor_placings_of(queued).values() for entry in each.node_selector.items()}
+    return {
+        entry for each in flavor_additions_by_pod_set(queued).values() for entry in each.node_selector.items()
+    }
 
 
 def _default_planned_job(case: Case) -> PlannedJob:
@@ -133,9 +134,9 @@ def _default_planned_job(case: Case) -> PlannedJob:
         return PlannedJob(case.trial(), None)
     if (queued := queued_workload(case)) is None or (queued.has_reservation and not case.job.missing):
         return _JobPlanner(case, {}).plan()
-    from ganger.why.case.kueue.placing import case_after_admission, flavor_placings_of
+    from ganger.why.case.kueue.placing import case_after_admission, flavor_additions_by_pod_set
 
-    return _JobPlanner(case_after_admission(queued), flavor_placings_of(queued)).plan()
+    return _JobPlanner(case_after_admission(queued), flavor_additions_by_pod_set(queued)).plan()
 
 
 class _JobPlanner:
@@ -143,7 +144,10 @@ class _JobPlanner:
         self._job, self._placings, self._trial = case.job, placings, case.trial()
         self._state, self._namespace = case.state, case.ref.namespace
         self._waiting = [pod for pod in case.job.pending if pod.deletion is None]
-        self._is_job, self._top = is_about_job(case), case.job.parts[0] if case.job.parts else None
+        self._is_job, self._top = (
+            is_asked_about_whole_job(case),
+            case.job.parts[0] if case.job.parts else None,
+        )
         keys = (key for root in case.job.groups for key in case.state.leaf_group_keys(root.kind, root.key))
         self._leaves = [case.state.groups[key] for key in keys if key in case.state.groups]
         if len(self._leaves) > 1 and any(is_declared_by_labels(self._trial, leaf) for leaf in self._leaves):
@@ -160,13 +164,13 @@ class _JobPlanner:
             return None
         trial = self._trial.fork()
         if trial.state.observed is not None and trial.state.is_observe_only:
-            trial.assume(
+            trial.apply_events(
                 trial.state.observed.scheduler_change_events(
                     tuple(pod.spec.scheduler for pod in self._waiting[:1])
                 )
             )
         if trial.state.policy is None:
-            trial.assume([replace(trial.state.config, gpu=GpuPolicy())])
+            trial.apply_events([replace(trial.state.config, gpu=GpuPolicy())])
         entity = trial.state.queue.entities.get(self._leaves[0].subject)
         if (
             entity is None
@@ -194,11 +198,13 @@ class _JobPlanner:
         gang = self._add_gang(number, min(priorities), preempts=PREEMPT_LOWER in policies)
         group = gang or (self._leaves[0].key if len(self._leaves) == 1 else None)
         if gang is None and group is not None:
-            self._trial.assume(self._adjust_group_events(self._leaves[0], number, min(priorities)))
+            self._trial.apply_events(
+                self._priority_and_minimum_events(self._leaves[0], number, min(priorities))
+            )
         if label and group is not None:
-            self._trial.assume([self._set_topology_event(self._trial.state.groups[group], label)])
-        self._trial.assume(self._ungate_pod_events(gang))
-        self._trial.assume(self._missing_pod_events(sets, group))
+            self._trial.apply_events([self._set_topology_event(self._trial.state.groups[group], label)])
+        self._trial.apply_events(self._ungate_pod_events(gang))
+        self._trial.apply_events(self._missing_pod_events(sets, group))
         for root in self._job.groups:
             if root.foreign:
                 from ganger.why.trial.volcano_kai_rules import resolve_topology_aliases
@@ -214,7 +220,7 @@ class _JobPlanner:
         sets, reason = self._pod_sets_of(roles)
         if reason:
             return NewPods([], reason)
-        has_group = len(self._leaves) == 1 and not any(_pod_set_names_gang(pods) for _, pods in sets)
+        has_group = len(self._leaves) == 1 and not any(_pod_set_refers_to_gang(pods) for _, pods in sets)
         group = self._leaves[0].key if has_group else None
         payloads = list(self._ungate_pod_events(None)) if self._placings else []
         payloads += self._missing_pod_events(sets, group)
@@ -250,7 +256,7 @@ class _JobPlanner:
         if len(names) == 1 and (group := self._state.groups.get(f"{self._namespace}/{min(names)}")):
             return group.topology_key
         top = self._top
-        if self._leaves or top is None or top.facts is None or (own := own_gang_of(top)) is None:
+        if self._leaves or top is None or top.facts is None or (own := gang_declared_by_job(top)) is None:
             return None
         terms = ManifestSection(own.objects[-1]).at("spec", "schedulingConstraints").items_of("topology")
         return next((each.text("key") for each in terms), None)
@@ -278,7 +284,7 @@ class _JobPlanner:
         assert role.template is not None
         template = template_as_created(self._state, self._namespace, role.template)
         spec = deepcopy(dict(template.get("spec") or {}))
-        self._apply_admission(spec, role.name)
+        self._ungate_and_add_flavors(spec, role.name)
         of_group = self._trial.manifest_at(self._leaves[0].manifest)["spec"] if self._leaves else {}
         spec["priority"] = resolve_pod_priority(self._state, spec, of_group)
         if (named := self._state.priority_classes.get(spec.get("priorityClassName") or "")) is not None:
@@ -333,12 +339,12 @@ class _JobPlanner:
                 "preemptionPolicy": PREEMPT_LOWER if preempts else "Never",
             },
         }
-        self._trial.assume(
+        self._trial.apply_events(
             [PodGroupAdded(key=f"{self._namespace}/{name}", object=Raw(canonical_json(manifest)))]
         )
         return f"{self._namespace}/{name}"
 
-    def _adjust_group_events(self, group: Group, number: int, priority: int) -> Iterator[Payload]:
+    def _priority_and_minimum_events(self, group: Group, number: int, priority: int) -> Iterator[Payload]:
         """Yield an update that gives the only group its Pods' priority, and a minimum that fits the job."""
         bound, minimum = len(self._state.members_of(group.key).bound), group.min_count
         if self._is_job and group.policy == "basic":
@@ -367,7 +373,7 @@ class _JobPlanner:
         manifests = self._trial.manifests_at(pod.manifest for pod in pods)
         for pod in pods:
             spec, group = dict(manifests[pod.manifest]["spec"]), gang or pod.group
-            self._apply_admission(spec, ALL_ROLES)
+            self._ungate_and_add_flavors(spec, ALL_ROLES)
             body = Raw(
                 canonical_json({**manifests[pod.manifest], "spec": _with_scheduling_group(spec, group)})
             )
@@ -377,7 +383,7 @@ class _JobPlanner:
                 yield PodDeleted(key=pod.key, uid=pod.uid, group=pod.group)
                 yield PodAdded(key=pod.key, group=group, object=body)
 
-    def _apply_admission(self, spec: Manifest, role: str) -> None:
+    def _ungate_and_add_flavors(self, spec: Manifest, role: str) -> None:
         """Change `spec` as a queue does that admits the Pod."""
         if gates := [
             each
@@ -414,13 +420,13 @@ class _JobPlanner:
                 )
 
 
-def own_gang_of(top: JobPart) -> JobGangObjects | None:
+def gang_declared_by_job(top: JobPart) -> JobGangObjects | None:
     """Return the gang that a Job declares in `spec.scheduling`; None for any other job."""
     is_job = top.declared is BatchJobReader.declared
     return build_job_gang(top.manifest) if is_job and top.manifest is not None else None
 
 
-def _pod_set_names_gang(pods: Manifest) -> bool:
+def _pod_set_refers_to_gang(pods: Manifest) -> bool:
     from ganger.domain.workloads.gang_systems.registry import ADAPTERS
 
     pod = decode_as(

@@ -34,7 +34,7 @@ def causes_in_messages(messages: Sequence[str]) -> set[CauseKind]:
     return causes
 
 
-def is_same_cause(cause: RootCause | None, messages: Sequence[str]) -> bool | None:
+def messages_match_cause(cause: RootCause | None, messages: Sequence[str]) -> bool | None:
     """Whether `messages` name `cause`; None if they name none that could be compared with it."""
     named = causes_in_messages(messages)
     if cause is None or not named:

@@ -67,23 +67,23 @@ class SchedulerReports:
 
     @property
     def mentions_held_nodes(self) -> bool:
-        """Whether `ganger schedule` has refused it while room was held for others."""
+        """Return True if `ganger schedule` refused the unit while nodes were reserved for other gangs."""
         return any(HELD_ROOM_MESSAGE in each for each in self.messages)
 
     @property
     def mentions_avoided_nodes(self) -> bool:
-        """Whether `ganger schedule` has refused it while it avoided nodes."""
+        """Return True if `ganger schedule` refused the unit while it avoided faulty nodes."""
         return any(AVOIDED_NODES_MESSAGE in each for each in self.messages)
 
     @property
     def mentions_refused_binding(self) -> bool:
-        """Whether `ganger schedule` has chosen nodes for it, and the API server refused a binding."""
+        """Return True if `ganger schedule` chose nodes, and the API server refused a binding."""
         conditions = (pod.condition for pod in self.unit.pods if self.refusal is not None)
         return any(each is not None and is_refused_binding(each.message) for each in conditions)
 
     @cached_property
     def preemption_paused_until(self) -> str | None:
-        """The end of the pause of its preemption, from a condition or else from an Event."""
+        """Return until when the unit may not preempt, from a condition or else an Event; else None."""
         if not self.messages:
             return None
         if until := parse_preemption_pause_end("\n".join(self.messages)):
@@ -111,7 +111,7 @@ class SchedulerReports:
         return any(NEEDED_MEMBER in each or BELOW_TASK_MINIMUM.text in each for each in self.messages)
 
     @property
-    def refuses_leaders(self) -> bool:
+    def refuses_leaders_with_followers(self) -> bool:
         """Whether `ganger schedule` has tried it with its followers, as only the policy `gpu` does."""
         is_led = self.group is not None and bool(self.group.followers)
         return is_led and bool(self.messages) and not self.awaits_members
@@ -135,7 +135,7 @@ class SchedulerReports:
         )
 
     @cached_property
-    def system(self) -> "GangSystemAdapter | None":
+    def gang_system(self) -> "GangSystemAdapter | None":
         """The adapter for the system of the group; None if that is Kubernetes, or there is no group."""
         return gang_system_adapter(self._manifests, self.group)
 
@@ -154,14 +154,14 @@ class SchedulerReports:
         gates = {gate for pod in self.unit.pods for gate in pod.spec.gates}
         if gates:
             return next((each for each in ADAPTERS if all(map(each.owns_gate, gates))), None)
-        if self.system is None or self.group is None:
+        if self.gang_system is None or self.group is None:
             return None
         if self.unit.entity is not None:
-            is_past_it = self.system.schedules or bool(self.state.schedules)
+            is_past_it = self.gang_system.schedules or bool(self.state.schedules)
         else:
             leaves = self.state.leaf_group_keys(self.group.kind, self.group.key)
             is_past_it = not _groups_with_pods(self.state).isdisjoint(leaves)
-        return None if is_past_it or self.admitted is not False else self.system
+        return None if is_past_it or self.admitted is not False else self.gang_system
 
     @property
     def waits_for_capacity(self) -> bool:
@@ -179,19 +179,19 @@ class SchedulerReports:
         )
 
     @property
-    def blames_queue_or_cluster(self) -> bool:
+    def reports_volcano_queue_quota(self) -> bool:
         """Whether Volcano has blamed the quota of the queue, as it also does if the cluster is too small."""
         refusal = self.last_refusal
         return refusal is not None and "queue resource quota insufficient" in refusal.words.message
 
     @cached_property
     def unjudged_reasons(self) -> tuple[str, ...]:
-        """The reasons of its scheduler that ganger does not judge."""
+        """Return the scheduler's reasons for the refusal that ganger does not model."""
         return unjudged_reasons_for(self.state, self.unit.pods, self.messages)
 
     @cached_property
-    def left_to_extender(self) -> tuple[str, ...]:
-        """Its resources that no node lists, and that an extender of its scheduler seems to hand out."""
+    def resources_left_to_extender(self) -> tuple[str, ...]:
+        """Return the requested resources that no node lists, and that an extender seems to manage."""
         return (
             extender_managed_resources(self.state, self.unit.pods, self.messages)
             if self.state.is_observe_only
@@ -206,7 +206,7 @@ class SchedulerReports:
         )
 
     @cached_property
-    def claim_gate(self) -> Gate | None:
+    def missing_resource_claim_gate(self) -> Gate | None:
         """Return the gate for a missing (not just unread) ResourceClaim, which causes no message."""
         for pod in (
             self.unit.pods

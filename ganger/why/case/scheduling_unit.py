@@ -16,15 +16,15 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log.events import GroupAttempted
 from ganger.domain.state.queue import LastOutcome
 from ganger.why.case.dry_run import DryRunCycle
-from ganger.why.case.past_cluster import PastCluster, with_attempt_details
+from ganger.why.case.past_cluster import PastCluster, with_replayed_attempt_details
 from ganger.why.case.pending_pods import PendingPods
 from ganger.why.case.scheduler_reports import SchedulerReports
 from ganger.why.explaining.analysis import Analysis
+from ganger.why.explaining.detail_levels import add_repeated_details
 from ganger.why.explaining.explain import explain
-from ganger.why.explaining.levels import add_repeated_details
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
 from ganger.why.explaining.repeated_attempt import RepeatedAttempt
-from ganger.why.trial.dry_run_scheduler import SharedCopy
+from ganger.why.trial.dry_run_scheduler import SharedStateCopy
 
 
 class SchedulingState(enum.Enum):
@@ -49,7 +49,7 @@ class SchedulingUnit(PendingPods):
     """A Pod or group to schedule, analysed at `level`. `shared` is set where all jobs are asked about."""
 
     level: int = 1
-    shared: SharedCopy | None = None
+    shared: SharedStateCopy | None = None
 
     @cached_property
     def reported(self) -> SchedulerReports:
@@ -67,7 +67,7 @@ class SchedulingUnit(PendingPods):
         return not (self.state.is_observe_only or self.is_fork)
 
     @cached_property
-    def standing(self) -> SchedulingState:
+    def scheduling_state(self) -> SchedulingState:
         if self.reported.gating_system is not None:
             return SchedulingState.NOT_ADMITTED
         if self.entity is None:
@@ -80,25 +80,25 @@ class SchedulingUnit(PendingPods):
                 or self.logged_analysis.verdict is VerdictKind.PENDING
             )
             return SchedulingState.UNTRIED if is_new else SchedulingState.REFUSED
-        if self.reported.has_only_scheduling_gates or self.reported.claim_gate is not None:
+        if self.reported.has_only_scheduling_gates or self.reported.missing_resource_claim_gate is not None:
             return SchedulingState.GATED
         if self.dry_run.opinion is not None and not self.dry_run.opinion.refuses:
             return SchedulingState.FITS
-        if self.dry_run.unread_input is not None:
+        if self.dry_run.unread_input_reason is not None:
             return SchedulingState.UNKNOWN
         return SchedulingState.GATED if self.dry_run.opinion is None else SchedulingState.REFUSED
 
     @property
     def starts_only_in_dry_run(self) -> bool:
         """Whether a dry run finds room or victims, while its scheduler has nominated no node."""
-        if self.is_scheduled_by_ganger or self.standing is not SchedulingState.REFUSED:
-            return self.standing is SchedulingState.FITS
+        if self.is_scheduled_by_ganger or self.scheduling_state is not SchedulingState.REFUSED:
+            return self.scheduling_state is SchedulingState.FITS
         opinion, has_preempted = self.dry_run.opinion, any(pod.nominated for pod in self.pods)
         return opinion is not None and bool(opinion.decision.attempt.victims) and not has_preempted
 
     @property
     def lacks_needed_member(self) -> bool:
-        """Return True if only the condition shows why it waits: a dry run takes any members as minimum."""
+        """Return True if the scheduler needs specific members, while a dry run starts with any members."""
         return self.reported.needs_specific_members and self.starts_only_in_dry_run
 
     @cached_property
@@ -109,26 +109,29 @@ class SchedulingUnit(PendingPods):
             return explain(self.state, kind, key, now=self.now)
         past = PastCluster(self.cluster, self.state, self.now)
         if not self.is_scheduled_by_ganger:
-            is_left = self.standing in (SchedulingState.FITS, SchedulingState.UNKNOWN)
-            is_left |= self.standing is SchedulingState.GATED and self.reported.claim_gate is not None
+            is_left = self.scheduling_state in (SchedulingState.FITS, SchedulingState.UNKNOWN)
+            is_left |= (
+                self.scheduling_state is SchedulingState.GATED
+                and self.reported.missing_resource_claim_gate is not None
+            )
             then = f"{self.scheduler} decides when it is tried again" if is_left else ""
             return past.analyze_object(kind_named(kind), self.record, next_step=then)
-        fresh = self.refusal_now
+        fresh = self.fresh_refused_attempt
         analysis = past.analyze_object(kind_named(kind), self.record, findings=fresh)
         try:
             if fresh is not None and analysis.attempt is not None and self.level:
                 position = self.state.position
                 again = RepeatedAttempt(RecordedAttempt(position, fresh, position, fresh), self.state)
                 return add_repeated_details(analysis, again, self.level)
-            return with_attempt_details(self.cluster, analysis, self.level)
+            return with_replayed_attempt_details(self.cluster, analysis, self.level)
         except PluginError as error:
             if self.level > 1:
                 raise
             return replace(analysis, plugin_error=str(error))
 
     @cached_property
-    def refusal_now(self) -> GroupAttempted | None:
-        """The refusal as of now. A job is retried only if that can help, so its last attempt can be old."""
+    def fresh_refused_attempt(self) -> GroupAttempted | None:
+        """Return a new attempt if it is refused, too. The last logged attempt can be out of date."""
         entity = self.entity
         if entity is None or entity.gate is not None:
             return None
@@ -149,6 +152,6 @@ class SchedulingUnit(PendingPods):
         """Return the unit's analysis, with the cause and the tables of a refusal if there is one."""
         return (
             self.dry_run.refusal_analysis
-            if self.standing is SchedulingState.REFUSED and not self.is_scheduled_by_ganger
+            if self.scheduling_state is SchedulingState.REFUSED and not self.is_scheduled_by_ganger
             else self.logged_analysis
         )

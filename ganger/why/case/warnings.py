@@ -46,31 +46,31 @@ def current_warnings(case: Case) -> list[ObjectWarning]:
     """Return the job's current warnings, the newest first. A simulated cluster and a copy have none."""
     if case.forked_at is not None or not (case.state.observed or case.state.read_objects):
         return []
-    found = [
-        *_controller_warnings(case),
+    warnings = [
+        *_owner_and_group_warnings(case),
         *(each for pod in case.job.pods for each in _pod_warnings(case, pod)),
     ]
-    found += _claim_warnings(case)
-    own = {(_normalize_kind(part.ref.kind), part.ref.name) for part in case.job.parts}
-    own |= {("podgroup", group.name) for group in _all_groups_of_job(case)}
-    own |= {("pod", pod.name) for pod in case.job.pods}
-    current = (each for each in found if not _is_stale_cache_error(each.said, own))
+    warnings += _claim_warnings(case)
+    job_objects = {(_normalize_kind(part.ref.kind), part.ref.name) for part in case.job.parts}
+    job_objects |= {("podgroup", group.name) for group in _all_groups_of_job(case)}
+    job_objects |= {("pod", pod.name) for pod in case.job.pods}
+    current = (each for each in warnings if not _is_stale_cache_error(each.said, job_objects))
     return sorted(current, key=lambda each: (-each.said.last, not each.may_be_cause, each.about))
 
 
-def _controller_warnings(case: Case) -> Iterator[ObjectWarning]:
+def _owner_and_group_warnings(case: Case) -> Iterator[ObjectWarning]:
     from ganger.domain.observing.gangs.memberships import suffixed_gang_key
 
     job = case.job
     last_created = max((pod.created_us for pod in job.pods), default=0)
     for part in job.parts:
         routine = part.reader and part.reader.routine_warning
-        said = (
+        quote = (
             s
             for s in case.kube_events_about(part.uid)
             if not (routine and routine.match(f"{s.reason} {s.message}"))
         )
-        yield from _event_warnings(part.ref, said, since=last_created)
+        yield from _event_warnings(part.ref, quote, since=last_created)
         yield from _failed_condition_warnings(
             part.ref, _parse_conditions(part.manifest, part.reader.controller if part.reader else "")
         )
@@ -144,10 +144,10 @@ def _claim_warnings(case: Case) -> Iterator[ObjectWarning]:
 
 
 def _event_warnings(
-    about: Ref, said: Iterable[Quoted], since: int = 0, now: int | None = None
+    about: Ref, quotes: Iterable[Quoted], since: int = 0, now: int | None = None
 ) -> Iterator[ObjectWarning]:
     """Yield evictions, and warnings `since` the object's last progress. Pass `now` if it is healthy."""
-    events = list(said)
+    events = list(quotes)
     since = max(since, (now or 0) - _RECENT_US, *(each.last for each in events if each.reason in PROGRESS))
     for each in events:
         if is_eviction_event(each.reason, each.message):

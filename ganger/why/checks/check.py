@@ -10,7 +10,7 @@ from ganger.why.case.case import Case
 
 
 class Check(ABC):
-    """Checks add findings. No check sees or edits the findings of another check."""
+    """A test for one cause that stops a job. It yields findings, and never sees those of other checks."""
 
     codes: ClassVar[tuple[str, ...]]
     """The codes of its findings, all of one stage."""
@@ -22,7 +22,7 @@ class Check(ABC):
     """Whether the check runs only if no other check finds a blocking cause."""
 
     tells_equal_jobs_apart: ClassVar[bool] = False
-    """Whether it reads more of a job than equal jobs have in common, such as its age. Else they share it."""
+    """Whether the check reads what differs between equal jobs, such as age. If not, they share a run."""
 
     only_waits: ClassVar[bool] = False
     """Whether all its findings have the status WAITS. Beside one that BLOCKS, none is then the headline."""

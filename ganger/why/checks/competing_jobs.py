@@ -16,7 +16,7 @@ from ganger.domain.state.queue import Entity
 from ganger.domain.state.refused_entities import Demand
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
-from ganger.why.checks.awaited.ending_jobs import may_get_nodes
+from ganger.why.checks.awaited.ending_jobs import may_fit_later_or_preempt
 from ganger.why.checks.common.free_room import FreeRoom
 from ganger.why.counterfactuals.rivals import single_pods_demand, waiting_rivals
 
@@ -55,13 +55,12 @@ def competing_jobs_for(case: Case, cause: Finding) -> CompetingJobs | None:
     return competitors_in_gang_queue(case) if cause.code == Code.QUEUE_OVER_LIMIT else None
 
 
-def job_in_question(case: Case) -> Ref:
+def job_of_asked_object(case: Case) -> Ref:
     """Return the job that was asked about, or the job of the Pod or group that was asked about."""
     return case.ref if case.record is None else case.job_of(case.record)
 
 
-def job_of_waiting(case: Case, waiting: Entity | Pod) -> Ref:
-    """Return the job of a Pod, or of an entity of the State of `case`."""
+def job_of_pod_or_entity(case: Case, waiting: Entity | Pod) -> Ref:
     pod = waiting if isinstance(waiting, Pod) else next(case.state.pending_pods_of(waiting))
     return case.job_of(pod)
 
@@ -108,7 +107,9 @@ def _competitors_for_nodes(case: Case, resource: str | None) -> CompetingJobs | 
                 )
                 competes_cache[demand] = shares_nodes and empty.may_fit_demand(demand)
         pod = waiting if isinstance(waiting, Pod) else next(state.pending_pods_of(waiting))
-        return competes_cache[demand] and (bool(state.devices.classes) or may_get_nodes(case, demand, pod))
+        return competes_cache[demand] and (
+            bool(state.devices.classes) or may_fit_later_or_preempt(case, demand, pod)
+        )
 
     others = [
         (scheduling_order_key(case, each), each)
@@ -117,9 +118,11 @@ def _competitors_for_nodes(case: Case, resource: str | None) -> CompetingJobs | 
     ]
     others.sort(key=lambda each: each[0])
     place = scheduling_order_key(case, entity)
-    ahead = (job_of_waiting(case, each) for at, each in others if at < place)
+    ahead = (job_of_pod_or_entity(case, each) for at, each in others if at < place)
     return CompetingJobs.without_duplicates(
-        ahead, (job_of_waiting(case, each) for at, each in others if at >= place), job_in_question(case)
+        ahead,
+        (job_of_pod_or_entity(case, each) for at, each in others if at >= place),
+        job_of_asked_object(case),
     )
 
 
@@ -142,7 +145,7 @@ def _competitors_in_kueue(queued: "QueuedWorkload") -> CompetingJobs | None:
     if queue is None or resource is None or queue.admission_mode != "NoAdmissionFairSharing":
         return None
     flavors = queued.usable_flavors(queued.workload)
-    own = {queued.workload.key, *(each.key for each in queued.waiting_siblings)}
+    own_keys = {queued.workload.key, *(each.key for each in queued.waiting_siblings)}
 
     def competes_for_quota(other: KueueWorkload) -> bool:
         if queue.queueing_strategy == "StrictFIFO":
@@ -157,7 +160,7 @@ def _competitors_in_kueue(queued: "QueuedWorkload") -> CompetingJobs | None:
             if (
                 each.reservation
                 or each.finished
-                or each.key in own
+                or each.key in own_keys
                 or cluster_queue_of(objects, each) is not queue
             ):
                 continue

@@ -17,15 +17,15 @@ _NAMESPACE: Final = re.compile(r" -n ([\w-]+)")
 
 
 def without_forbidden_commands(state: State, findings: Sequence[Finding]) -> list[Finding]:
-    """`findings`, in which a remedy with such a command is left to an administrator."""
-    own, lacks_nodes = readable_namespaces(state), is_listing_forbidden(state, NODE)
-    if not own and not lacks_nodes:
+    """Strip the commands of each remedy that the user may not run, and address it to an administrator."""
+    namespaces, lacks_nodes = readable_namespaces(state), is_listing_forbidden(state, NODE)
+    if not namespaces and not lacks_nodes:
         return list(findings)
 
     def is_forbidden_command(command: str) -> bool:
-        is_elsewhere = "-A" in command.split() or not own.issuperset(_NAMESPACE.findall(command))
+        is_elsewhere = "-A" in command.split() or not namespaces.issuperset(_NAMESPACE.findall(command))
         is_beyond_own = is_elsewhere or _CHANGES_NODES.match(command)
-        return bool((own and is_beyond_own) or (lacks_nodes and _ABOUT_NODES.match(command)))
+        return bool((namespaces and is_beyond_own) or (lacks_nodes and _ABOUT_NODES.match(command)))
 
     def delegate_if_forbidden(remedy: Remedy) -> Remedy:
         if not any(map(is_forbidden_command, remedy.commands)):

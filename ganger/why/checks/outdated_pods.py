@@ -29,7 +29,7 @@ _MOST_PODS: Final = 20
 
 
 def with_outdated_pods_remedy(case: Case, findings: Sequence[Finding]) -> Sequence[Finding]:
-    """Give the first cause of scheduling or startup the remedy to delete its outdated Pods, as its first."""
+    """Prepend the remedy to delete outdated Pods to the first cause of scheduling or startup."""
     if not case.level or case.shared is not None or case.forked_at is not None:
         return findings
     owners = {each.uid: each for each in case.job.parts if _can_get_new_template(each)}
@@ -85,7 +85,7 @@ def _outdated_pods(
         if owner is None or owner.facts is None or (index := role_index(owner.facts.roles, pod)) is None:
             continue
         wanted, own = ManifestSection(owner.facts.roles[index].template or {}), ManifestSection(manifest)
-        compare = _image_differences if is_placed else _placement_differences
+        compare = _image_differences if is_placed else _scheduling_field_differences
         try:
             difference = next(compare(wanted.at("spec"), own.at("spec")), "")
         except ValueError:
@@ -97,7 +97,7 @@ def _outdated_pods(
             yield Ref.parse(pod.subject), difference
 
 
-def _placement_differences(wanted: ManifestSection, actual: ManifestSection) -> Iterator[str]:
+def _scheduling_field_differences(wanted: ManifestSection, actual: ManifestSection) -> Iterator[str]:
     for key, value in wanted.at("nodeSelector").fields.items():
         if actual.at("nodeSelector").fields.get(key) != value:
             yield f"the template selects {key}={value}"

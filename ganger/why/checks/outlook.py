@@ -24,7 +24,7 @@ _NOT_WAITING: Final = frozenset(
 )
 
 
-def outlook_of(case: Case, findings: Sequence[Finding]) -> Outlook:
+def classify_waiting_or_stuck(case: Case, findings: Sequence[Finding]) -> Outlook:
     """Return whether the job is idle, waiting or stuck, by its headline. Later causes do not count yet."""
     job, headline = case.job, findings[0]
     if headline.stage in (Stage.CREATION, Stage.SCHEDULING) and enough_pods_are_bound(case):

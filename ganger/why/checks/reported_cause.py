@@ -48,8 +48,8 @@ def with_reported_cause(case: Case, findings: Sequence[Finding]) -> list[Finding
         return list(findings)
     others = [each for each in findings if each is not doubt]
     if (
-        reported := _refusal_finding(case, doubt)
-        or (_warning_finding(case, doubt) if doubt is findings[0] else None)
+        reported := _quoted_refusal_finding(case, doubt)
+        or (_quoted_warning_finding(case, doubt) if doubt is findings[0] else None)
     ) is None:
         return list(findings)
     if doubt.topic is Topic.NO_CAUSE:
@@ -63,7 +63,7 @@ def with_reported_cause(case: Case, findings: Sequence[Finding]) -> list[Finding
 
 
 def _main_unknown_finding(findings: Sequence[Finding]) -> Finding | None:
-    """The headline if it is a doubt, or the doubt about a Pod for which a controller may wait."""
+    """Return the "cannot tell" finding that is the headline, or is about a Pod that a controller awaits."""
     for each in findings:
         is_unread = not {UNREAD_NODES, UNREAD_PODS}.isdisjoint(each.not_judged)
         if each.status is Effect.UNKNOWN and (each is findings[0] or (is_unread and each.said)):
@@ -73,25 +73,31 @@ def _main_unknown_finding(findings: Sequence[Finding]) -> Finding | None:
     return None
 
 
-def _refusal_finding(case: Case, doubt: Finding) -> Finding | None:
+def _quoted_refusal_finding(case: Case, doubt: Finding) -> Finding | None:
     """Return a finding that quotes the scheduler, unless its message is vague or out of date."""
     from ganger.domain.workloads.gang_systems.registry import is_vague_message
 
-    unit, said = case.unit, doubt.said
-    if unit is None or said is None or said != unit.reported.refusal_quote or is_vague_message(said.message):
+    unit, quote = case.unit, doubt.said
+    if (
+        unit is None
+        or quote is None
+        or quote != unit.reported.refusal_quote
+        or is_vague_message(quote.message)
+    ):
         return None
-    if unit.standing is SchedulingState.FITS and unit.dry_run.refuses_at_refusal_time:
+    if unit.scheduling_state is SchedulingState.FITS and unit.dry_run.refuses_at_refusal_time:
         return None
     pods = (
         pods_summary_phrase(case, len(case.job.pending), "is refused", "are refused")
         if case.job.pending
         else ()
     )
-    summary = (*pods, f" by {said.by}") if pods else (f"{said.by} refuses it",)
-    reasons = sanitized_reasons(said.message, unit.pods)
+    summary = (*pods, f" by {quote.by}") if pods else (f"{quote.by} refuses it",)
+    reasons = sanitized_reasons(quote.message, unit.pods)
     says = f"says: {', '.join(reasons)}" if reasons else "gives the reason in its message"
     return replace(
-        _reported_finding(doubt.stage, summary, (f"{said.by} {says}",), _next_step_text(reasons)), said=said
+        _reported_cause_finding(doubt.stage, summary, (f"{quote.by} {says}",), _next_step_text(reasons)),
+        said=quote,
     )
 
 
@@ -104,18 +110,18 @@ def _next_step_text(reasons: Sequence[str]) -> str:
     return next((step for cause, step in _NEXT_STEPS.items() if cause in causes), "")
 
 
-def _warning_finding(case: Case, doubt: Finding) -> Finding | None:
+def _quoted_warning_finding(case: Case, doubt: Finding) -> Finding | None:
     from ganger.domain.workloads.gang_systems.registry import is_vague_message
 
     for about, said, may_be_cause in case.cached(current_warnings):
         if may_be_cause and said.message and not is_vague_message(said.message):
             summary = (about, " has a warning")
             clause = (about, f" has the warning {said.reason}, and has made no progress since")
-            return replace(_reported_finding(doubt.stage, summary, clause), said=said)
+            return replace(_reported_cause_finding(doubt.stage, summary, clause), said=said)
     return None
 
 
-def _reported_finding(stage: Stage, summary: Phrase, clause: Phrase, step: str = "") -> Finding:
+def _reported_cause_finding(stage: Stage, summary: Phrase, clause: Phrase, step: str = "") -> Finding:
     return Finding(
         code=f"{stage}.reported",
         status=Effect.BLOCKS,
@@ -129,9 +135,9 @@ def _reported_finding(stage: Stage, summary: Phrase, clause: Phrase, step: str =
 def _is_doubt_speculative(case: Case) -> bool:
     """Whether the doubt only lists what else may decide, and names nothing that a reader could supply."""
     unit = case.unit
-    if unit is None or unit.standing is not SchedulingState.FITS:
+    if unit is None or unit.scheduling_state is not SchedulingState.FITS:
         return False
-    return not (unit.reported.unjudged_reasons or unit.dry_run.unread_fields)
+    return not (unit.reported.unjudged_reasons or unit.dry_run.unmodelled_fields_reason)
 
 
 def _with_warning_of_workload(case: Case, waiting: Finding) -> Finding:
@@ -145,7 +151,7 @@ def _with_warning_of_workload(case: Case, waiting: Finding) -> Finding:
     kind = top.declared.kind
     identity = "\n".join((kind.name, kind.group, top.ref.name, top.uid)).encode()
     name = f"{kind.name.lower()}-{top.ref.name}-{sha1(identity, usedforsecurity=False).hexdigest()[:5]}"
-    uid = _workload_uids(case.state).get(name)
+    uid = _workload_uid_by_name(case.state).get(name)
     if uid is None or not (said := case.kube_events_about(uid)):
         return waiting
     ask = Remedy(kind="readWarning", phrase=("show Kueue's message to the administrator of the queue",))
@@ -154,7 +160,7 @@ def _with_warning_of_workload(case: Case, waiting: Finding) -> Finding:
 
 
 @once_per_state
-def _workload_uids(state: State) -> dict[str, str]:
-    """The uids of the Workloads that have an Event, by name."""
+def _workload_uid_by_name(state: State) -> dict[str, str]:
+    """Return the uids of the Workloads that have an Event."""
     about = (each.manifest["about"] for each in state.read_objects.get(KUBE_EVENT.name, {}).values())
     return {each["name"]: each["uid"] for each in about if each["kind"] == "Workload"}

@@ -20,11 +20,11 @@ from ganger.domain.kube.wording import plural
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE, KUEUE_WORKLOAD
 from ganger.domain.workloads.read_scope import is_listing_forbidden
 from ganger.why.case.case import Case
-from ganger.why.case.equal_jobs import first_equal_case, may_have_equal_jobs, pods_in_attempt_order
+from ganger.why.case.equal_jobs import may_have_equal_jobs, pods_in_attempt_order, representative_case
 from ganger.why.checks.check import Check
 from ganger.why.checks.forbidden_commands import without_forbidden_commands
 from ganger.why.checks.outdated_pods import with_outdated_pods_remedy
-from ganger.why.checks.queue.gang_queue_verdicts import passes_gang_queue
+from ganger.why.checks.queue.gang_queue_verdicts import passes_gang_queue_after_change
 from ganger.why.checks.registry import checks_of
 from ganger.why.checks.started import has_started
 from ganger.worker.cluster import Cluster
@@ -32,18 +32,18 @@ from ganger.worker.cluster import Cluster
 FindingsByCheck: TypeAlias = dict[Check, Sequence[Finding]]
 """The checks that apply to a job, in their order, with their findings. No last resort has run yet."""
 _SharedFindings: TypeAlias = dict[Check, Sequence[Finding] | None]
-"""The checks that may matter for an equal job, with its findings; None for a check that it needs itself."""
+"""The findings of each check that equal jobs can reuse; None if each job must run it."""
 
 
 def findings_of(case: Case) -> list[Finding]:
     """Run all checks, and return their findings, the headline first."""
-    checks = {stage: _run_stage(case, stage) for stage in _relevant_stages(case)}
+    checks = {stage: _run_or_reuse_stage_checks(case, stage) for stage in _relevant_stages(case)}
     findings = [finding for some in checks.values() for of_check in some.values() for finding in of_check]
     for check in chain.from_iterable(checks.values()):
         if check.is_last_resort and not any(finding.is_blocking for finding in findings):
             findings += check.run(case)
     findings = without_forbidden_commands(
-        case.state, with_outdated_pods_remedy(case, _without_useless_placement(findings))
+        case.state, with_outdated_pods_remedy(case, _drop_scheduling_if_leader_ended(findings))
     )
     unread = [
         finding for stage, some in checks.items() for finding in _unread_kinds_findings(case, stage, some)
@@ -59,12 +59,13 @@ def findings_of(case: Case) -> list[Finding]:
     is_explained = any(each.is_blocking or each.not_judged or each.doubts_start for each in findings)
     if not is_explained and not has_started(case, findings):
         findings.insert(0, _no_cause_finding(case))
-    if passes_gang_queue(case):  # the check of the queue has settled what that of the nodes must leave open
+    # The check of the queue has settled what that of the nodes must leave open.
+    if passes_gang_queue_after_change(case):
         findings = [each for each in findings if each.not_judged != (QUOTA,)]
     return sort_headline_first([*findings, *unread])
 
 
-def _without_useless_placement(findings: Sequence[Finding]) -> Sequence[Finding]:
+def _drop_scheduling_if_leader_ended(findings: Sequence[Finding]) -> Sequence[Finding]:
     """Drop the scheduling findings of a worker whose leader has ended for good: it needs no node."""
     if any((each.code, each.status) == (Code.STARTUP_LEADER_ENDED, Effect.BLOCKS) for each in findings):
         return [each for each in findings if each.stage is not Stage.SCHEDULING]
@@ -135,7 +136,7 @@ def _no_cause_finding(case: Case) -> Finding:
 
 
 def _unread_kinds_findings(case: Case, stage: Stage, checks: Iterable[Check]) -> Iterator[Finding]:
-    """One finding for all kinds that the checks of a stage lack."""
+    """Yield one finding for all kinds that the checks of a stage need, but that were not read."""
     unread = list(
         dict.fromkeys(kind.kind for each in checks for kind in each.reads if not case.has_read_kind(kind))
     )
@@ -153,10 +154,10 @@ def _unread_kinds_findings(case: Case, stage: Stage, checks: Iterable[Check]) ->
 # Runs the checks of a stage for a job, or takes the findings that they had for an equal job.
 
 
-def _run_stage(case: Case, stage: Stage) -> FindingsByCheck:
-    if case.shared is None or _reads_own_objects(case, stage):
+def _run_or_reuse_stage_checks(case: Case, stage: Stage) -> FindingsByCheck:
+    if case.shared is None or _is_stage_job_specific(case, stage):
         return _run_checks(case, _checks_for(case, stage))
-    first = first_equal_case(case)
+    first = representative_case(case)
     cache = first.cached(_new_findings_cache)
     if first is case or stage not in cache:
         results = _run_checks(case, _checks_for(case, stage))
@@ -178,7 +179,7 @@ def _checks_for(case: Case, stage: Stage) -> Sequence[Check]:
     return checks_of(stage, with_kueue=CLUSTER_QUEUE.name in read or KUEUE_WORKLOAD.name in read)
 
 
-def _reads_own_objects(case: Case, stage: Stage) -> bool:
+def _is_stage_job_specific(case: Case, stage: Stage) -> bool:
     """Whether `stage` reads the job itself, its Workload, or Events about Pods that were not created."""
     if stage is Stage.QUEUE:
         return not case.job.pods
@@ -202,7 +203,9 @@ def _shareable_findings(case: Case, stage: Stage, results: FindingsByCheck) -> _
         if check.only_waits and case.shared and case.shared.for_headlines and _has_blocking_finding(shared):
             continue
         found = results.get(check, ())
-        if check.tells_equal_jobs_apart or not all(_is_shareable(case, each) for each in found):
+        if check.tells_equal_jobs_apart or not all(
+            _is_shareable_with_equal_jobs(case, each) for each in found
+        ):
             shared[check] = None
         elif found or (check in results and (check.reads or check.is_last_resort)):
             shared[check] = [replace(each, remedies=()) for each in found]
@@ -222,10 +225,8 @@ def _adapt_shared_finding(case: Case, first: Case, finding: Finding) -> Finding:
     return replace(finding, clauses=clauses, said=said)
 
 
-def _is_shareable(case: Case, finding: Finding) -> bool:
-    """Return True if `_adapt_shared_finding` leaves no name of the job in `finding`, and it quotes at
-    most the refusal.
-    """
+def _is_shareable_with_equal_jobs(case: Case, finding: Finding) -> bool:
+    """Return True if `finding` names the job only by its Pods, and quotes at most the refusal."""
     job, unit = case.job, case.unit
     if unit is None or finding.said not in (None, unit.reported.refusal_quote):
         return False

@@ -36,7 +36,7 @@ def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
         return facts.succeeded is not None
     if ended := next((each for each in findings if each.code == Code.QUEUE_FINISHED), None):
         return not ended.is_blocking
-    if runs_elsewhere(case):
+    if runs_under_other_controller(case):
         return True
     if any(each.code in _CANNOT_TELL for each in findings) or any(one.violates_job_kind for one in job.parts):
         return None
@@ -62,7 +62,7 @@ def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
     return False if is_known or any(each.status is Effect.WOULD_BLOCK for each in findings) else None
 
 
-def runs_elsewhere(case: Case) -> bool:
+def runs_under_other_controller(case: Case) -> bool:
     """Return True if another controller manages the job and reports it running, as MultiKueue does."""
     facts = case.job.parts[0].facts if case.job.parts and not case.job.pods else None
     return (
@@ -99,15 +99,15 @@ def is_sidecar_of(case: Case, pod: Pod, container: ContainerReport) -> bool:
 
 
 def enough_pods_run(case: Case) -> bool:
-    return case.cached(life_stage_of_pods) is life.JobState.RUNNING
+    return case.cached(job_state_from_pods) is life.JobState.RUNNING
 
 
 def enough_pods_are_bound(case: Case) -> bool:
-    return case.cached(life_stage_of_pods) >= life.JobState.STARTING
+    return case.cached(job_state_from_pods) >= life.JobState.STARTING
 
 
-def life_stage_of_pods(case: Case) -> life.JobState:
-    """Return how far the job's needed Pods have come. A terminating Pod does not count if it is replaced."""
+def job_state_from_pods(case: Case) -> life.JobState:
+    """Return whether the job's needed Pods wait, start or run. A replaced terminating Pod does not count."""
     job = case.job
     is_replaced = bool(job.parts) and job.needed is not None
     bound = job.bound
@@ -121,7 +121,7 @@ def life_stage_of_pods(case: Case) -> life.JobState:
     of_all = life.job_state_of(len(job.pending) + len(bound), len(bound), len(running))
     if not _all_pending_pods_in_groups(case):
         return of_all
-    of_gangs = min(_life_stage_of_gang(case, group, bound, running) for group in job.groups)
+    of_gangs = min(_job_state_of_gang(case, group, bound, running) for group in job.groups)
     return of_gangs if _is_sized_by_gang_minimum(case) else min(of_gangs, of_all)
 
 
@@ -136,10 +136,10 @@ def _is_sized_by_gang_minimum(case: Case) -> bool:
     return job.needed is None and has_minimums and _all_pending_pods_in_groups(case)
 
 
-def _life_stage_of_gang(
+def _job_state_of_gang(
     case: Case, group: Group, bound: Sequence[Pod], running: Sequence[Pod]
 ) -> life.JobState:
-    """Return how far a gang has come. Members that have succeeded count."""
+    """Return whether a gang's minimum waits, starts or runs. Members that have succeeded count."""
     tree = case.state.forest.tree(group)
     needs = min_pods_of_tree(tree)
     done = [pod for pod in case.job.pods if pod.phase == "Succeeded"]

@@ -26,7 +26,7 @@ from ganger.domain.nodes.plugins.taint_toleration import TaintToleration
 from ganger.domain.state.objects import Pod
 from ganger.why.counterfactuals.search_context import SearchContext, combine_remedies, with_target_pods
 from ganger.why.counterfactuals.trials import Prover
-from ganger.why.explaining.misfits.closed_nodes import closed_domains_of
+from ganger.why.explaining.misfits.closed_nodes import closed_domains_for_group
 from ganger.why.explaining.misfits.nearly_suitable import NearNode, NodeSuitability
 
 _MAX_NODES = 64
@@ -35,7 +35,6 @@ _MAX_NEAR_NODES = 16
 
 
 def search_uncordon(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """Yield a remedy that uncordons as few nodes as are enough."""
     cordoned = (
         name
         for (taints, unschedulable), names in context.nodes_by_taints.items()
@@ -61,17 +60,18 @@ def search_fewest_nodes(
     """
     every = list(nodes)
     ordered, enough = context.shortfall.nodes_by_room(every, _MAX_NODES)
-    suitable, needed = context.shortfall.nodes_by_room(_suitable_nodes(context, every), _MAX_NODES)
+    suitable, needed = context.shortfall.nodes_by_room(
+        _nodes_fitting_but_for_taints(context, every), _MAX_NODES
+    )
     ordered, enough = list(dict.fromkeys((*suitable, *ordered))), needed or enough
     if first := _nodes_completing_domain(context, set(every)):
         ordered, enough = list(dict.fromkeys((*first, *ordered))), len(first)
-    proved = prover.find_fewest(ordered, lambda names: make(sorted(names)), guess=enough)
+    proved = prover.find_fewest_items(ordered, lambda names: make(sorted(names)), guess=enough)
     if proved is not None:
         yield proved
 
 
-def _suitable_nodes(context: SearchContext, names: Iterable[str]) -> Iterator[str]:
-    """The nodes that a waiting Pod could use without their taints and cordons."""
+def _nodes_fitting_but_for_taints(context: SearchContext, names: Iterable[str]) -> Iterator[str]:
     closing, facts = (NodeUnschedulable.name, TaintToleration.name), context.state.nodes.facts
     return (
         name for name in names if any(fits_if_empty(facts(name), each, closing) for each in context.shapes)
@@ -79,11 +79,11 @@ def _suitable_nodes(context: SearchContext, names: Iterable[str]) -> Iterator[st
 
 
 def _nodes_completing_domain(context: SearchContext, names: set[str]) -> list[str]:
-    """The fewest of the closed nodes `names` with which one topology domain has room; empty if none has."""
+    """Return the fewest of the tainted or cordoned `names` that give one domain room; may be empty."""
     if not (names and context.groups):
         return []
-    pod = context.waiting[-1]  # a leader, which is unlike the other members, is mostly the oldest
-    for domain in closed_domains_of(context.state, context.groups[0], pod, context.state.at):
+    pod = context.waiting_pods[-1]  # a leader, which is unlike the other members, is mostly the oldest
+    for domain in closed_domains_for_group(context.state, context.groups[0], pod, context.state.at):
         if nodes := domain.fewest_nodes_to_open(lambda node: node.name in names):
             return [node.name for node in nodes]
     return []
@@ -115,7 +115,7 @@ def search_node_repairs(context: SearchContext, prover: Prover) -> Iterator[Reme
     alike, facts = context.nodes_by_taints.items(), context.state.nodes.facts
     faulty = (name for (taints, _), names in alike if any(map(_is_fault_taint, taints)) for name in names)
     yield from search_fewest_nodes(
-        context, prover, faulty, lambda names: reopen_nodes_remedy(list(map(facts, names)))
+        context, prover, faulty, lambda names: repair_and_uncordon_remedy(list(map(facts, names)))
     )
 
 
@@ -123,16 +123,18 @@ def _is_fault_taint(taint: Taint) -> bool:
     return taint.effect != PREFER_NO_SCHEDULE and indicates_broken_node_or_device(taint)
 
 
-def can_reopen(node: NodeFacts, tolerations: Sequence[Toleration]) -> bool:
-    """Return True if `tolerations` cover the taints that `node` still has after `reopen_nodes_remedy`."""
+def is_tolerated_after_repair(node: NodeFacts, tolerations: Sequence[Toleration]) -> bool:
+    """Return True if `tolerations` cover the taints that `node` still has after
+    `repair_and_uncordon_remedy`.
+    """
     staying = (taint for taint in node.taints if taint.key != CORDON.key and not _is_fault_taint(taint))
     return all(
         taint.effect == PREFER_NO_SCHEDULE or is_taint_tolerated(taint, tolerations) for taint in staying
     )
 
 
-def reopen_nodes_remedy(nodes: Sequence[NodeFacts]) -> Remedy:
-    """The change that repairs and uncordons `nodes`. A health checker often sets a taint and a cordon."""
+def repair_and_uncordon_remedy(nodes: Sequence[NodeFacts]) -> Remedy:
+    """Return one remedy for both, since a health checker often sets a taint and a cordon."""
     changes = []
     if faulty := [node for node in nodes if any(map(_is_fault_taint, node.taints))]:
         changes.append(_repair_remedy(faulty))
@@ -186,7 +188,9 @@ def _untolerated_taints(context: SearchContext) -> list[tuple[Taint, ...]]:
     for (of_nodes, _), names in context.nodes_by_taints.items():
         sound = (each for each in of_nodes if each.effect != PREFER_NO_SCHEDULE and is_safe_to_tolerate(each))
         if taints := tuple(each for each in sound if _repels_waiting_pod(context, each)):
-            is_suitable[taints] = is_suitable.get(taints, False) or any(_suitable_nodes(context, names))
+            is_suitable[taints] = is_suitable.get(taints, False) or any(
+                _nodes_fitting_but_for_taints(context, names)
+            )
     return sorted(is_suitable, key=lambda taints: (not is_suitable[taints], len(taints)))
 
 
@@ -195,15 +199,17 @@ def _repels_waiting_pod(context: SearchContext, taint: Taint) -> bool:
 
 
 def _toleration_remedy(context: SearchContext, taints: Sequence[Taint]) -> Remedy:
-    def untolerated(pod: Pod) -> list[Taint]:
+    def untolerated_taints(pod: Pod) -> list[Taint]:
         return [taint for taint in taints if not is_taint_tolerated(taint, pod.spec.shape.tolerations)]
 
-    def add_tolerations(missing: Sequence[Taint], made: Manifest) -> None:
+    def add_tolerations(missing: Sequence[Taint], manifest: Manifest) -> None:
         for taint in missing:
-            add_toleration(taint, made["spec"])
+            add_toleration(taint, manifest["spec"])
 
-    pods = list(filter(untolerated, context.waiting))
-    edits = tuple(ChangeObject("Pod", pod.key, partial(add_tolerations, untolerated(pod))) for pod in pods)
+    pods = list(filter(untolerated_taints, context.waiting_pods))
+    edits = tuple(
+        ChangeObject("Pod", pod.key, partial(add_tolerations, untolerated_taints(pod))) for pod in pods
+    )
     every = ", ".join(map(format_taint, taints))
     words = f"add {by_count(len(taints), 'a toleration', 'tolerations')} for {every} to"
     return with_target_pods(Remedy(kind="tolerate", phrase=(words,), edits=edits, after=every), pods)
@@ -217,40 +223,40 @@ def add_toleration(taint: Taint, spec: Manifest) -> None:
     spec["tolerations"] = [*(spec.get("tolerations") or ()), toleration]
 
 
-def search_near_nodes(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """Yield a remedy that reopens the fewest nearly suitable nodes, the smallest changes first."""
-    nearest = {near.node: near for near in _fixable_near_nodes(context)[:_MAX_NEAR_NODES]}
-    proved = prover.find_fewest(
-        list(nearest), lambda names: _fix_nodes_remedy(context, [nearest[name] for name in names])
+def search_repair_and_uncordon(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
+    """Yield a remedy that repairs or uncordons the fewest otherwise suitable nodes, small changes first."""
+    nearest = {near.node: near for near in _repairable_near_nodes(context)[:_MAX_NEAR_NODES]}
+    proved = prover.find_fewest_items(
+        list(nearest), lambda names: _reopen_near_nodes_remedy(context, [nearest[name] for name in names])
     )
     if proved is not None:
         yield proved
 
 
-def _fixable_near_nodes(context: SearchContext) -> list[NearNode]:
-    """The nodes that one of the changes can make suitable for a waiting Pod, each once."""
-    found: dict[str, NearNode] = {}
-    first_of_shape = {pod.spec.shape: pod for pod in reversed(context.waiting)}
+def _repairable_near_nodes(context: SearchContext) -> list[NearNode]:
+    """Return the nodes that a repair or an uncordon makes suitable for a waiting Pod, each once."""
+    by_node: dict[str, NearNode] = {}
+    first_of_shape = {pod.spec.shape: pod for pod in reversed(context.waiting_pods)}
     try:
         for pod in first_of_shape.values():
-            for near in NodeSuitability(context.state, pod, context.state.at).near_nodes:
-                if not near.pods and _can_fix_node(context, near, pod):
-                    found.setdefault(near.node, near)
+            for near in NodeSuitability(context.state, pod, context.state.at).nearly_suitable_nodes:
+                if not near.pods and _is_cordon_or_fault_only(context, near, pod):
+                    by_node.setdefault(near.node, near)
     except PluginError:
         return []
-    return sorted(found.values(), key=lambda near: near.effort)
+    return sorted(by_node.values(), key=lambda near: near.change_effort_rank)
 
 
-def _can_fix_node(context: SearchContext, near: NearNode, pod: Pod) -> bool:
+def _is_cordon_or_fault_only(context: SearchContext, near: NearNode, pod: Pod) -> bool:
     if near.kind is CauseKind.TAINTS:
-        return can_reopen(context.state.nodes.facts(near.node), pod.spec.shape.tolerations)
+        return is_tolerated_after_repair(context.state.nodes.facts(near.node), pod.spec.shape.tolerations)
     return near.kind is CauseKind.CORDONS
 
 
-def _fix_nodes_remedy(context: SearchContext, nodes: Sequence[NearNode]) -> Remedy:
+def _reopen_near_nodes_remedy(context: SearchContext, nodes: Sequence[NearNode]) -> Remedy:
     changes = []
     if cordoned := [near.node for near in nodes if near.kind is CauseKind.CORDONS]:
         changes.append(uncordon_remedy(cordoned))
     if tainted := [near.node for near in nodes if near.kind is CauseKind.TAINTS]:
-        changes.append(reopen_nodes_remedy([context.state.nodes.facts(name) for name in tainted]))
+        changes.append(repair_and_uncordon_remedy([context.state.nodes.facts(name) for name in tainted]))
     return combine_remedies(*changes)

@@ -21,8 +21,11 @@ _MAX_JOBS = 64
 
 
 class _RunningJob(msgspec.Struct, frozen=True, eq=False):
-    """The Pods of one job, of which some are `running`. They have `claimed` devices or volumes that the
-    waiting Pods may need. `end` is the sort key of a job to wait for."""
+    """Another job that could be deleted or waited for. `running` counts its Pods on nodes.
+
+    `claimed`: they use devices or volumes that the waiting Pods may need. `end` is the sort key of a job
+    to wait for.
+    """
 
     subject: str
     priority: int
@@ -39,12 +42,12 @@ class _RunningJobs:
         self._context, self._only_ending = context, only_ending
         self._of_pod: dict[str, _RunningJob | None] = {}
 
-    def jobs_of(self, pods: Iterable[Pod]) -> Iterator[_RunningJob]:
+    def deletable_jobs_of(self, pods: Iterable[Pod]) -> Iterator[_RunningJob]:
         """Yield the jobs of those `pods` that may be deleted, each once."""
         seen: set[str] = set()
         for pod in pods:
             if pod.key not in self._of_pod and self._context.may_delete(pod):
-                self._add_job_of(pod)
+                self._cache_job_of(pod)
             if (unit := self._of_pod.get(pod.key)) is not None and unit.subject not in seen:
                 seen.add(unit.subject)
                 yield unit
@@ -52,9 +55,11 @@ class _RunningJobs:
     def jobs_matching(self, matches: Callable[[Pod], object]) -> Iterator[_RunningJob]:
         """Yield the jobs with a Pod that `matches`: lower priorities first, single Pods before groups."""
         pods = (pod for on_node in self._context.pods_by_node.values() for pod in on_node if matches(pod))
-        return self.jobs_of(sorted(pods, key=lambda pod: (pod.spec.priority, pod.group is not None, pod.key)))
+        return self.deletable_jobs_of(
+            sorted(pods, key=lambda pod: (pod.spec.priority, pod.group is not None, pod.key))
+        )
 
-    def _add_job_of(self, pod: Pod) -> None:
+    def _cache_job_of(self, pod: Pod) -> None:
         """Cache the job of `pod`, without the Pods that are being deleted already."""
         context, job = self._context, self._context.job_of(pod)
         keys = dict.fromkeys(each.key for each in (pod, *job.pods) if each.key in context.state.pods)
@@ -62,11 +67,15 @@ class _RunningJobs:
         pods = tuple(sorted(left, key=lambda each: (each.arrival, each.key)))
         running = [each for each in pods if each.node is not None and not each.terminal]
         unit = None
-        if running and not any(map(context.is_own, pods)) and (not self._only_ending or job.can_end()):
+        if (
+            running
+            and not any(map(context.is_waiting_entity_member, pods))
+            and (not self._only_ending or job.can_end())
+        ):
             priority = max(each.spec.priority for each in running)
             end = deadline_sort_key(context.state, pods) if self._only_ending else ()
             unit = _RunningJob(
-                job.subject, priority, pods, len(running), context.claims.are_used_by(running), end
+                job.subject, priority, pods, len(running), context.waiting_claims.are_used_by(running), end
             )
         self._of_pod |= dict.fromkeys(keys, unit)
 
@@ -77,67 +86,69 @@ def search_job_deletions(context: SearchContext, prover: Prover) -> Iterator[Rem
     If the claims of some are in the way, those come before all others.
     """
     if (
-        proved := _delete_fewest_remedy(
-            context, prover, *_candidate_jobs(context, prover, _RunningJobs(context))
+        proved := _find_minimal_deletion(
+            context, prover, *_deletion_candidates(context, prover, _RunningJobs(context))
         )
     ) is not None:
         yield proved
 
 
-def search_ending_jobs(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """As `search_job_deletions`, for the jobs that can end by themselves.
+def search_jobs_to_wait_for(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
+    """Yield a remedy that deletes a minimal set of those jobs that can end by themselves.
 
     All of them are tried, if need be.
     """
     units = _RunningJobs(context, only_ending=True)
-    nearest, guess = _candidate_jobs(context, prover, units)
-    proved = _delete_fewest_remedy(context, prover, nearest, guess)
+    nearest, guess = _deletion_candidates(context, prover, units)
+    proved = _find_minimal_deletion(context, prover, nearest, guess)
     if proved is None:
         pods = (
-            pod for node in context.shortfall.nearest_nodes() for pod in context.pods_by_node.get(node, ())
+            pod
+            for node in context.shortfall.nodes_nearest_to_fitting()
+            for pod in context.pods_by_node.get(node, ())
         )
-        if len(every := _distinct_jobs([*nearest, *units.jobs_of(pods)])) > len(nearest):
-            proved = _delete_fewest_remedy(context, prover, every, 0)
+        if len(every := _distinct_jobs([*nearest, *units.deletable_jobs_of(pods)])) > len(nearest):
+            proved = _find_minimal_deletion(context, prover, every, 0)
     if proved is not None:
         yield proved
 
 
-def _candidate_jobs(
+def _deletion_candidates(
     context: SearchContext, prover: Prover, units: _RunningJobs
 ) -> tuple[list[_RunningJob], int]:
     """Return the jobs that may be in the way, the likeliest first, and how many seem to be enough."""
     for_room, guess = _jobs_freeing_room(context, units)
     candidates = _distinct_jobs([*for_room, *islice(_conflicting_jobs(context, units), _MAX_JOBS)])
-    if users := _claim_users(context, units):
+    if users := _jobs_using_needed_claims(context, units):
         rest = [unit for unit in candidates if not unit.claimed]
-        if not rest or not prover.starts_with(_delete_jobs_remedy(context, rest).edits):
+        if not rest or not prover.job_starts_after(_delete_jobs_remedy(context, rest).edits):
             return [*users, *rest], 0
     return candidates, guess
 
 
-def _delete_fewest_remedy(
+def _find_minimal_deletion(
     context: SearchContext, prover: Prover, units: Sequence[_RunningJob], guess: int
 ) -> Remedy | None:
-    return prover.find_fewest(
+    return prover.find_fewest_items(
         units,
-        lambda chosen: _delete_jobs_remedy(context, sorted(chosen, key=_deletion_cost)),
+        lambda chosen: _delete_jobs_remedy(context, sorted(chosen, key=_deletion_sort_key)),
         guess=guess,
-        surely_needed=partial(_jobs_that_must_go, context),
+        surely_needed=partial(_surely_needed_deletions, context),
     )
 
 
-def _jobs_that_must_go(context: SearchContext, units: Sequence[_RunningJob]) -> set[_RunningJob]:
-    """Return the jobs that a count shows must go; none if preemption or terminating Pods can matter."""
+def _surely_needed_deletions(context: SearchContext, units: Sequence[_RunningJob]) -> set[_RunningJob]:
+    """Return the jobs that must end, by counting room; none if preemption or terminating Pods matter."""
     state = context.state
     lowest = min((*state.bound_priorities, *state.group_priorities), default=context.entity.priority)
     on_nodes = (pod for pods in context.pods_by_node.values() for pod in pods)
     if lowest < context.entity.priority or any(pod.deletion for pod in on_nodes):
         return set()
-    is_needed = context.shortfall.jobs_that_must_end([unit.pods for unit in units])
+    is_needed = context.shortfall.must_end_flags([unit.pods for unit in units])
     return {unit for unit, needed in zip(units, is_needed, strict=True) if needed}
 
 
-def _deletion_cost(unit: _RunningJob) -> tuple[tuple[int, ...], int, int, str]:
+def _deletion_sort_key(unit: _RunningJob) -> tuple[tuple[int, ...], int, int, str]:
     return unit.end, unit.priority, unit.running, unit.subject
 
 
@@ -152,41 +163,50 @@ def _jobs_freeing_room(context: SearchContext, units: _RunningJobs) -> tuple[lis
     follow.
     """
     shortfall = context.shortfall
-    users = ((node, _resource_users_on(context, units, node)) for node in shortfall.nearest_nodes())
+    users = (
+        (node, _jobs_using_lacking_resources(context, units, node))
+        for node in shortfall.nodes_nearest_to_fitting()
+    )
     near = list(islice(((node, jobs) for node, jobs in users if jobs), _MAX_JOBS + shortfall.missing))
     plans = [
-        (node, jobs[:count]) for node, jobs in near if (count := _count_jobs_needed(context, jobs, 1, node))
+        (node, jobs[:count])
+        for node, jobs in near
+        if (count := _count_jobs_to_delete(context, jobs, 1, node))
     ]
     plans.sort(
         key=lambda plan: (
-            not shortfall.is_preferred(plan[0]),
+            not shortfall.is_in_best_domain(plan[0]),
             plan[1][-1].end,
             plan[1][-1].priority,
             sum(unit.running for unit in plan[1]),
         )
     )
     ordered = _distinct_jobs(unit for _, jobs in (*plans, *near) for unit in jobs)
-    enough = _count_jobs_needed(context, ordered, shortfall.missing)
+    enough = _count_jobs_to_delete(context, ordered, shortfall.missing)
     return ordered[: max(_MAX_JOBS, enough)], enough
 
 
-def _resource_users_on(context: SearchContext, units: _RunningJobs, node: str) -> list[_RunningJob]:
+def _jobs_using_lacking_resources(
+    context: SearchContext, units: _RunningJobs, node: str
+) -> list[_RunningJob]:
     lacking = context.shortfall.lacking_resources(node)
     pods = (
         pod
         for pod in context.pods_by_node.get(node, ())
         if PODS in lacking or any(map(pod.spec.shape.requested, lacking))
     )
-    return sorted(units.jobs_of(pods), key=_deletion_cost)
+    return sorted(units.deletable_jobs_of(pods), key=_deletion_sort_key)
 
 
-def _count_jobs_needed(
+def _count_jobs_to_delete(
     context: SearchContext, units: Sequence[_RunningJob], missing: int, node: str | None = None
 ) -> int:
     """Count the first `units` that make room for `missing` Pods, on `node` if given; 0 if all do not."""
     freed: dict[str, Counter[str]] = {}
     for count, unit in enumerate(units, 1):
-        missing -= context.shortfall.add_freed(freed, (pod for pod in unit.pods if node in (None, pod.node)))
+        missing -= context.shortfall.add_freed_resources(
+            freed, (pod for pod in unit.pods if node in (None, pod.node))
+        )
         if missing <= 0:
             return count
     return 0
@@ -194,9 +214,10 @@ def _count_jobs_needed(
 
 def _conflicting_jobs(context: SearchContext, units: _RunningJobs) -> Iterator[_RunningJob]:
     """Yield the jobs that can be in the way by a host port, a volume, anti-affinity or their spread."""
-    ports, volumes = any(shape.host_ports for shape in context.shapes), context.claims.any_volumes
+    ports, volumes = any(shape.host_ports for shape in context.shapes), context.waiting_claims.any_volumes
     counts_others = any(
-        _has_anti_affinity(pod) or any(each.hard for each in pod.spec.shape.spread) for pod in context.waiting
+        _has_anti_affinity(pod) or any(each.hard for each in pod.spec.shape.spread)
+        for pod in context.waiting_pods
     )
     if not (ports or volumes or counts_others or context.state.has_affinity_terms):
         return iter(())
@@ -214,19 +235,18 @@ def _has_anti_affinity(pod: Pod) -> bool:
     return pod.spec.peer.terms is not None and bool(pod.spec.peer.terms.anti_affinity)
 
 
-def _claim_users(context: SearchContext, units: _RunningJobs) -> list[_RunningJob]:
-    """Return the jobs with devices or volumes that the waiting Pods may need."""
-    if not (context.claims.any_devices or context.claims.any_volumes):
+def _jobs_using_needed_claims(context: SearchContext, units: _RunningJobs) -> list[_RunningJob]:
+    if not (context.waiting_claims.any_devices or context.waiting_claims.any_volumes):
         return []
-    found = units.jobs_matching(lambda pod: context.claims.are_used_by([pod]))
-    return sorted(found, key=lambda unit: (not _is_on_useful_node(context, unit), _deletion_cost(unit)))[
-        :_MAX_JOBS
-    ]
+    found = units.jobs_matching(lambda pod: context.waiting_claims.are_used_by([pod]))
+    return sorted(
+        found, key=lambda unit: (not _is_on_node_serving_claims(context, unit), _deletion_sort_key(unit))
+    )[:_MAX_JOBS]
 
 
-def _is_on_useful_node(context: SearchContext, unit: _RunningJob) -> bool:
+def _is_on_node_serving_claims(context: SearchContext, unit: _RunningJob) -> bool:
     nodes = (pod.node for pod in unit.pods if pod.node is not None and pod.node in context.state.nodes)
-    return any(map(context.claims.could_be_served_on, nodes))
+    return any(map(context.waiting_claims.could_be_served_on, nodes))
 
 
 def _delete_jobs_remedy(context: SearchContext, units: Sequence[_RunningJob]) -> Remedy:
@@ -243,7 +263,6 @@ def _delete_jobs_remedy(context: SearchContext, units: Sequence[_RunningJob]) ->
 
 
 def deletion_remedy(others: Sequence[Ref], edits: Iterable[Edit]) -> Remedy:
-    """The remedy to delete `others`: Pods, groups or jobs."""
     phrase = ("delete ", *join_first_few((ref,) for ref in others))
     return Remedy(
         kind="delete", phrase=phrase, edits=tuple(edits), subjects=tuple(ref.subject for ref in others)

@@ -12,7 +12,7 @@ from ganger.domain.state.state import State
 from ganger.why.counterfactuals.search_context import (
     SearchContext,
     combine_remedies,
-    subject_of,
+    manifest_subject,
     with_target_pods,
 )
 from ganger.why.counterfactuals.trials import Prover
@@ -36,7 +36,7 @@ def ungating_remedies(context: SearchContext) -> list[Remedy]:
 
 
 def _remove_gates_remedy(context: SearchContext) -> Remedy | None:
-    gated = [pod for pod in context.waiting if pod.spec.gates]
+    gated = [pod for pod in context.waiting_pods if pod.spec.gates]
     if not gated:
         return None
     gates = list(dict.fromkeys(gate for pod in gated for gate in pod.spec.gates))
@@ -53,7 +53,7 @@ def _remove_gates(pod: Manifest) -> None:
 
 
 def _create_group_remedy(context: SearchContext) -> Remedy | None:
-    """Create the group that the Pods refer to, if it does not exist."""
+    """Return the remedy that creates the missing group that the Pods refer to, or None."""
     entity = context.entity
     lost = (
         entity.gate is not None
@@ -63,13 +63,13 @@ def _create_group_remedy(context: SearchContext) -> Remedy | None:
     )
     if entity.is_pod or not lost:
         return None
-    made = _missing_group_manifest(context)
-    if made is None:
+    manifest = _missing_group_manifest(context)
+    if manifest is None:
         return None
     return Remedy(
         kind="create",
         phrase=(f"create the missing {entity.kind} {entity.key}, for example with the basic policy",),
-        edits=(PutObject(made),),
+        edits=(PutObject(manifest),),
         subjects=(entity.name,),
     )
 
@@ -77,7 +77,7 @@ def _create_group_remedy(context: SearchContext) -> Remedy | None:
 def _missing_group_manifest(context: SearchContext) -> Manifest | None:
     """Build a manifest for the missing group; None if too little follows from its members."""
     namespace, _, name = context.entity.key.partition("/")
-    first = context.waiting[0].spec
+    first = context.waiting_pods[0].spec
     spec: Manifest = {"schedulingPolicy": {"basic": {}}}
     version = "v1beta1"
     if context.entity.kind != POD_GROUP:
@@ -103,12 +103,12 @@ def _missing_group_manifest(context: SearchContext) -> Manifest | None:
 
 
 def _same_scheduler_remedy(context: SearchContext) -> Remedy | None:
-    """Recreate members of another scheduler for this one."""
+    """Return the remedy that recreates members with another `schedulerName`; None if there are none."""
     state = context.state
-    foreign = [state.pods[key] for leaf in context.leaves for key in state.members_of(leaf).foreign]
-    if not foreign or not context.waiting:
+    foreign = [state.pods[key] for leaf in context.leaf_group_keys for key in state.members_of(leaf).foreign]
+    if not foreign or not context.waiting_pods:
         return None
-    scheduler = context.waiting[0].spec.scheduler
+    scheduler = context.waiting_pods[0].spec.scheduler
 
     def set_scheduler(pod: Manifest) -> None:
         pod["spec"]["schedulerName"] = scheduler
@@ -123,15 +123,14 @@ def _same_scheduler_remedy(context: SearchContext) -> Remedy | None:
 
 def search_missing_pods(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Yield a remedy that creates the Pods that groups lack. Terminating Pods do not count."""
-    made = [manifest for group in context.groups for manifest in _replacement_pods(context, group)]
+    made = [manifest for group in context.groups for manifest in _replacement_pod_manifests(context, group)]
     if 0 < len(made) <= _MAX_NEW_PODS:
-        proved = prover.prove(_creation_remedy(made))
+        proved = prover.prove(_create_manifests_remedy(made))
         if proved is not None:
             yield proved
 
 
-def _replacement_pods(context: SearchContext, group: Group) -> Iterator[Manifest]:
-    """New members of a PodGroup that has too few."""
+def _replacement_pod_manifests(context: SearchContext, group: Group) -> Iterator[Manifest]:
     if group.kind != POD_GROUP:
         return
     members = context.state.members_of(group.key)
@@ -142,33 +141,32 @@ def _replacement_pods(context: SearchContext, group: Group) -> Iterator[Manifest
 def _create_members_remedy(context: SearchContext) -> Remedy | None:
     """Create the Pods that groups lack for their minimum, like an existing one. Missing groups are created
     like the first of their siblings."""
-    made = [manifest for group in context.groups for manifest in _missing_manifests(context, group)]
-    return _creation_remedy(made) if 0 < len(made) <= _MAX_NEW_PODS else None
+    made = [manifest for group in context.groups for manifest in _missing_member_manifests(context, group)]
+    return _create_manifests_remedy(made) if 0 < len(made) <= _MAX_NEW_PODS else None
 
 
-def _creation_remedy(manifests: Sequence[Manifest]) -> Remedy:
-    """The change that creates Pods, and groups for some of them."""
+def _create_manifests_remedy(manifests: Sequence[Manifest]) -> Remedy:
     pods = [manifest for manifest in manifests if manifest["kind"] == "Pod"]
     groups = [manifest for manifest in manifests if manifest["kind"] != "Pod"]
     what = [
         count_noun(len(each), f"more {kind}") for each, kind in ((groups, POD_GROUP), (pods, "Pod")) if each
     ]
-    whose = list(dict.fromkeys(_describe_group_of(manifest) for manifest in pods))
+    whose = list(dict.fromkeys(_format_pod_group_name(manifest) for manifest in pods))
     return Remedy(
         kind="create",
         phrase=(f"create {' with '.join(what)} for {first_few(whose)}",),
         edits=tuple(map(PutObject, manifests)),
-        subjects=tuple(map(subject_of, manifests)),
+        subjects=tuple(map(manifest_subject, manifests)),
         before="0",
         after=str(len(pods)),
     )
 
 
-def _describe_group_of(pod: Manifest) -> str:
+def _format_pod_group_name(pod: Manifest) -> str:
     return f"{POD_GROUP} {pod['metadata']['namespace']}/{pod['spec']['schedulingGroup']['podGroupName']}"
 
 
-def _missing_manifests(context: SearchContext, group: Group) -> Iterator[Manifest]:
+def _missing_member_manifests(context: SearchContext, group: Group) -> Iterator[Manifest]:
     state = context.state
     if group.kind == POD_GROUP:
         yield from _new_member_manifests(
@@ -182,28 +180,27 @@ def _missing_manifests(context: SearchContext, group: Group) -> Iterator[Manifes
         return
     model = leaves[0]
     for name in _unused_group_names(state, model, lacking):
-        yield context.copy_of(POD_GROUP, model.key, name)
+        yield context.renamed_manifest_copy(POD_GROUP, model.key, name)
         yield from _new_member_manifests(context, model, name, model.min_count)
 
 
 def _new_member_manifests(
     context: SearchContext, model: Group, group: str, number: int
 ) -> Iterator[Manifest]:
-    """`number` Pods for the PodGroup `group`, like the first one of `model`."""
+    """Yield `number` Pod manifests for the PodGroup `group`, copied from the first member of `model`."""
     members = context.state.members_of(model.key)
     like = next(iter((*members.pending, *members.bound)), None)
     if like is None:
         return
     free = (f"{group}-{n}" for n in count() if f"{model.namespace}/{group}-{n}" not in context.state.pods)
     for name in islice(free, max(number, 0)):
-        made = context.copy_of("Pod", like, name)
-        made["spec"]["schedulingGroup"] = {"podGroupName": group}
-        made["spec"].pop("schedulingGates", None)
-        yield made
+        manifest = context.renamed_manifest_copy("Pod", like, name)
+        manifest["spec"]["schedulingGroup"] = {"podGroupName": group}
+        manifest["spec"].pop("schedulingGates", None)
+        yield manifest
 
 
 def _unused_group_names(state: State, model: Group, number: int) -> list[str]:
-    """Names for `number` new PodGroups, based on that of `model`."""
     names = (f"{model.name}-{n}" for n in count(1))
     free = (name for name in names if f"{model.namespace}/{name}" not in state.groups)
     return list(islice(free, number))

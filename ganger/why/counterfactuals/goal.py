@@ -9,7 +9,7 @@ from ganger.domain.state.unread_claims import unread_device_kinds
 
 
 class StartGoal(NamedTuple):
-    """The object that waits, and how many of its Pods are on nodes already.
+    """The goal of a trial: that the waiting object starts. `bound` of its Pods are on nodes already.
 
     `devices_were_read` is set in an observed cluster in which the devices of all its Pods can be judged.
     """
@@ -26,7 +26,7 @@ class StartGoal(NamedTuple):
         a change has made from a template that was not read: it is placed without its devices.
         """
         return self._is_bound(state) and (
-            not self.devices_were_read or _are_devices_read(state, self.kind, self.key)
+            not self.devices_were_read or _are_device_objects_read(state, self.kind, self.key)
         )
 
     def _is_bound(self, state: State) -> bool:
@@ -36,7 +36,7 @@ class StartGoal(NamedTuple):
         group = state.groups_of_kind(self.kind).get(self.key)
         return (
             group is not None
-            and _bound_count(state, group) > self.bound
+            and _count_bound_pods(state, group) > self.bound
             and _tree_has_minimum(state, state.forest.tree(group))
         )
 
@@ -46,21 +46,22 @@ def _tree_has_minimum(state: State, tree: Tree) -> bool:
     if tree.group.kind == POD_GROUP:
         lacks = state.gpu.vacancies.get(tree.group.subject)
         followers = 0 if lacks is None else sum(each.node is None for each in lacks.expected)
-        return _bound_count(state, tree.group) + followers >= tree.group.min_count
+        return _count_bound_pods(state, tree.group) + followers >= tree.group.min_count
     return sum(_tree_has_minimum(state, child) for child in tree.children) >= tree.group.min_count
 
 
-def _bound_count(state: State, group: Group) -> int:
+def _count_bound_pods(state: State, group: Group) -> int:
     return sum(pod.bound_to is not None for pod in state.bound_pods_below(group.kind, group.key))
 
 
-def goal_for(state: State, kind: str, key: str) -> StartGoal:
-    """The goal that the object, which waits in `state`, starts."""
+def start_goal_for(state: State, kind: str, key: str) -> StartGoal:
     bound = 0 if kind == "Pod" else len(state.bound_pods_below(kind, key))
-    return StartGoal(kind, key, bound, state.observed is not None and _are_devices_read(state, kind, key))
+    return StartGoal(
+        kind, key, bound, state.observed is not None and _are_device_objects_read(state, kind, key)
+    )
 
 
-def _are_devices_read(state: State, kind: str, key: str) -> bool:
+def _are_device_objects_read(state: State, kind: str, key: str) -> bool:
     if kind == "Pod":
         pods = [state.pods[key]] if key in state.pods else []
     else:

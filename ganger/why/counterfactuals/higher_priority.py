@@ -11,7 +11,7 @@ from ganger.domain.findings.edits import Manifest, PutObject
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.state.objects import PREEMPT_LOWER
 from ganger.why.counterfactuals.protected_pods import HIGHEST_USER_PRIORITY
-from ganger.why.counterfactuals.search_context import SearchContext, unchanged, with_target_pods
+from ganger.why.counterfactuals.search_context import SearchContext, leave_unchanged, with_target_pods
 from ganger.why.counterfactuals.trials import Prover
 
 
@@ -24,12 +24,12 @@ class _PriorityClass(NamedTuple):
 
 
 def search_higher_priority(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """The lowest PriorityClass that is enough, if possible an existing one.
+    """Yield a remedy with the lowest PriorityClass that is enough, if possible an existing one.
 
     Before that, the same priority with preemption allowed is tried. None if the object would also start when
     recreated without a change, or with one class for all its parts: then its priority is not the reason.
     """
-    if context.recreate_all_edit(unchanged) is None:
+    if context.recreate_entity_edit(leave_unchanged) is None:
         return
     same = _PriorityClass(
         context.entity.priority, _unused_class_name(context, context.entity.priority + 1), known=False
@@ -40,7 +40,7 @@ def search_higher_priority(context: SearchContext, prover: Prover) -> Iterator[R
             yield level
         return
     for classes in (_existing_higher_classes(context), _new_higher_classes(context)):
-        found = prover.find_smallest(len(classes), partial(_priority_remedy, context, classes))
+        found = prover.find_smallest_number(len(classes), partial(_priority_remedy, context, classes))
         if found is not None:
             yield found[1]
             return
@@ -48,7 +48,7 @@ def search_higher_priority(context: SearchContext, prover: Prover) -> Iterator[R
 
 def _never_preempts(context: SearchContext) -> bool:
     root = context.groups[0] if context.groups else None
-    own = context.waiting[0].spec.preemption_policy if root is None else root.preemption_policy
+    own = context.waiting_pods[0].spec.preemption_policy if root is None else root.preemption_policy
     return own != PREEMPT_LOWER
 
 
@@ -86,29 +86,29 @@ def _priority_remedy(context: SearchContext, classes: Sequence[_PriorityClass], 
         spec.pop("priority", None)
         spec.pop("preemptionPolicy", None)
 
-    recreated = context.recreate_all_edit(set_class)
+    recreated = context.recreate_entity_edit(set_class)
     assert recreated is not None, "looked at before"
-    made = () if chosen.known else (_create_class_edit(chosen),)
-    known = f"PriorityClass {chosen.name}" if chosen.known else ""
-    example, source = known or str(chosen.value), known or "a new PriorityClass"
-    words = higher_priority_text(example)
+    creation = () if chosen.known else (_create_class_edit(chosen),)
+    existing = f"PriorityClass {chosen.name}" if chosen.known else ""
+    example, source = existing or str(chosen.value), existing or "a new PriorityClass"
+    words = higher_priority_text_prefix(example)
     if chosen.value == context.entity.priority:
         words = f"set preemptionPolicy {PREEMPT_LOWER} (from {source}) in"
     remedy = Remedy(
         kind="raisePriority",
         phrase=(words,),
-        edits=(*made, recreated),
+        edits=(*creation, recreated),
         subjects=(context.entity.name,),
         before=str(context.entity.priority),
         after=str(chosen.value),
     )
     if context.entity.is_pod:
-        return with_target_pods(remedy, context.waiting)
+        return with_target_pods(remedy, context.waiting_pods)
     whole = f" {format_subject(context.entity.name)} and all its members, and create them again"
-    return replace(remedy, phrase=(words, whole), pods=tuple(pod.key for pod in context.waiting))
+    return replace(remedy, phrase=(words, whole), pods=tuple(pod.key for pod in context.waiting_pods))
 
 
-def higher_priority_text(example: str) -> str:
+def higher_priority_text_prefix(example: str) -> str:
     """Return the start of the remedy's text. The names of the Pods or of their template follow."""
     return f"set a higher priority, such as {example}, in"
 

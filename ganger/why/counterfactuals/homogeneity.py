@@ -8,50 +8,50 @@ from ganger.domain.kube.wording import by_count, first_few, format_pod_names
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import LastOutcome
 from ganger.why.counterfactuals.node_labels import label_nodes_remedy
-from ganger.why.counterfactuals.search_context import SearchContext, subject_of
+from ganger.why.counterfactuals.search_context import SearchContext, manifest_subject
 from ganger.why.counterfactuals.trials import Prover
 from ganger.why.explaining.members_that_differ import bound_pods_by_domain, differing_groups, differing_pods
-from ganger.why.explaining.topology_domains import kind_of_domain
+from ganger.why.explaining.topology_domains import domain_noun
 
 
 def search_mismatch_fixes(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Recreate the Pods or groups that differ, or move or delete those that run in another topology
     domain."""
-    if context.entity.verdict is not LastOutcome.ERROR or not context.groups or not context.waiting:
+    if context.entity.verdict is not LastOutcome.ERROR or not context.groups or not context.waiting_pods:
         return
-    for candidate in (*_match_root_remedies(context), *_same_domain_remedies(context)):
+    for candidate in (*_remedies_to_match_root_group(context), *_remedies_for_split_domains(context)):
         proved = prover.prove(candidate)
         if proved is not None:
             yield proved
 
 
-def _match_root_remedies(context: SearchContext) -> Iterator[Remedy]:
+def _remedies_to_match_root_group(context: SearchContext) -> Iterator[Remedy]:
     root = context.groups[0]
     groups = differing_groups(context.state, root)
     if groups:
         yield from _recreate_groups_remedies(context, root, groups)
         return
-    pods = differing_pods(context.state, root, context.waiting)
+    pods = differing_pods(context.state, root, context.waiting_pods)
     if pods:
         yield _recreate_pods_remedy(context, root, pods)
 
 
 def _recreate_pods_remedy(context: SearchContext, root: Group, pods: list[Pod]) -> Remedy:
-    """Recreate waiting Pods, and delete those on nodes."""
+    """Return the remedy that recreates waiting `pods` like their root group, and deletes bound ones."""
     waiting = [pod for pod in pods if pod.node is None]
     running = [pod for pod in pods if pod.node is not None]
-    scheduler = context.waiting[0].spec.scheduler
+    scheduler = context.waiting_pods[0].spec.scheduler
     parts = []
     if waiting:
         parts.append(
             f"recreate {format_pod_names(waiting)} with "
-            f"{_describe_new_values(context, root, waiting, scheduler)}"
+            f"{_describe_priority_and_scheduler(context, root, waiting, scheduler)}"
         )
     if running:
         parts.append(f"delete {format_pod_names(running)}, which {by_count(len(running), 'runs', 'run')}")
 
     def match_root(pod: Manifest) -> None:
-        _set_priority_class(pod, _priority_class_of(context, root))
+        _set_priority_class(pod, _priority_class_name_of(context, root))
         pod["spec"]["schedulerName"] = scheduler
 
     recreated = (context.recreate_pods_edit(waiting, match_root),) if waiting else ()
@@ -63,7 +63,9 @@ def _recreate_pods_remedy(context: SearchContext, root: Group, pods: list[Pod]) 
     )
 
 
-def _describe_new_values(context: SearchContext, root: Group, pods: Iterable[Pod], scheduler: str) -> str:
+def _describe_priority_and_scheduler(
+    context: SearchContext, root: Group, pods: Iterable[Pod], scheduler: str
+) -> str:
     specs = [pod.spec for pod in pods]
     rank = (root.priority, root.preemption_policy)
     parts = (
@@ -76,11 +78,11 @@ def _describe_new_values(context: SearchContext, root: Group, pods: Iterable[Pod
 
 
 def _describe_priority_class(context: SearchContext, root: Group) -> str:
-    name = _priority_class_of(context, root)
+    name = _priority_class_name_of(context, root)
     return "no priorityClassName" if name is None else f"priorityClassName {name}"
 
 
-def _priority_class_of(context: SearchContext, root: Group) -> str | None:
+def _priority_class_name_of(context: SearchContext, root: Group) -> str | None:
     name = context.stored(root.kind, root.key)["spec"].get("priorityClassName")
     return None if name is None else str(name)
 
@@ -99,12 +101,14 @@ def _recreate_groups_remedies(context: SearchContext, root: Group, odd: list[Gro
     subjects = {group.subject for group in odd}
 
     def match_root(manifest: Manifest) -> None:
-        if manifest["kind"] == "Pod" or subject_of(manifest) in subjects:
-            _set_priority_class(manifest, _priority_class_of(context, root))
+        if manifest["kind"] == "Pod" or manifest_subject(manifest) in subjects:
+            _set_priority_class(manifest, _priority_class_name_of(context, root))
 
     leaves = all(group.kind == POD_GROUP for group in odd)
     recreated = (
-        _recreate_leaves_edit(context, odd, match_root) if leaves else context.recreate_all_edit(match_root)
+        _recreate_leaves_edit(context, odd, match_root)
+        if leaves
+        else context.recreate_entity_edit(match_root)
     )
     if recreated is None:
         return
@@ -129,7 +133,7 @@ def _recreate_leaves_edit(
     return RecreateObjects(pods, tuple((leaf.kind, leaf.key) for leaf in leaves), rewrite)
 
 
-def _same_domain_remedies(context: SearchContext) -> Iterator[Remedy]:
+def _remedies_for_split_domains(context: SearchContext) -> Iterator[Remedy]:
     """Bring running members into the topology domain that has most of them: label their nodes, or delete
     them."""
     for group in context.groups:
@@ -143,7 +147,7 @@ def _same_domain_remedies(context: SearchContext) -> Iterator[Remedy]:
         nodes = sorted({str(pod.node) for pod in apart if pod.node in context.state.node_records})
         if home is not None and nodes:
             yield label_nodes_remedy({group.topology_key: home}, nodes)
-        run, domain = by_count(len(apart), "runs", "run"), kind_of_domain(group.topology_key)
+        run, domain = by_count(len(apart), "runs", "run"), domain_noun(group.topology_key)
         yield Remedy(
             kind="delete",
             phrase=(f"delete {format_pod_names(apart)}, which {run} in another {domain} than the rest",),

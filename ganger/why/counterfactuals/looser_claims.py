@@ -22,7 +22,7 @@ from ganger.domain.kube.taints import (
 )
 from ganger.domain.kube.wording import count_noun, first_few, format_pod_names
 from ganger.why.counterfactuals.cordons import add_toleration
-from ganger.why.counterfactuals.search_context import SearchContext, unchanged
+from ganger.why.counterfactuals.search_context import SearchContext, leave_unchanged
 from ganger.why.counterfactuals.trials import Prover
 
 _MAX_SPECS = 4
@@ -53,32 +53,34 @@ class _EqualClaims(NamedTuple):
 
 def search_fewer_devices(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Yield a remedy that lowers the device count of one request by as little as is enough."""
-    for claims in _waiting_claims(context):
+    for claims in _waiting_claims_by_spec(context):
         for request in claims.requests[:_MAX_RULES]:
             count = request.count or 1
-            found = prover.find_smallest(count - 1, partial(_lower_count_remedy, claims, request.name, count))
-            if found is not None and not prover.starts_with(claims.users):
+            found = prover.find_smallest_number(
+                count - 1, partial(_lower_device_count_remedy, claims, request.name, count)
+            )
+            if found is not None and not prover.job_starts_after(claims.users):
                 yield found[1]
                 return
 
 
 def search_looser_claims(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Yield the first remedy that works: one more toleration, one selector less, or no constraints."""
-    for claims in _waiting_claims(context):
+    for claims in _waiting_claims_by_spec(context):
         for candidate in islice(
             _looser_claim_remedies(claims, _tolerable_device_taints(context.state.devices)), _MAX_RULES
         ):
             proved = prover.prove(candidate)
-            if proved is not None and not prover.starts_with(claims.users):
+            if proved is not None and not prover.job_starts_after(claims.users):
                 yield proved
                 return
 
 
-def _waiting_claims(context: SearchContext) -> Iterator[_EqualClaims]:
+def _waiting_claims_by_spec(context: SearchContext) -> Iterator[_EqualClaims]:
     """The templates and the unallocated claims which the waiting Pods name."""
     devices = context.state.devices
     by_spec: dict[ClaimedDevices, list[tuple[str, str]]] = {}
-    for pod in context.waiting:
+    for pod in context.waiting_pods:
         for entry in pod.spec.entries:
             key = f"{pod.namespace}/{entry.claim or entry.template}"
             if entry.template and key in devices.templates:
@@ -87,28 +89,32 @@ def _waiting_claims(context: SearchContext) -> Iterator[_EqualClaims]:
                 by_spec.setdefault(devices.claims[key].spec, []).append((RESOURCE_CLAIM.name, key))
     for spec, found in islice(by_spec.items(), _MAX_SPECS):
         objects = tuple(dict.fromkeys(found))
-        yield _EqualClaims(spec, objects, *_recreate_template_users(context, objects))
+        yield _EqualClaims(spec, objects, *_template_user_edits_and_text(context, objects))
 
 
-def _recreate_template_users(
+def _template_user_edits_and_text(
     context: SearchContext, objects: tuple[tuple[str, str], ...]
 ) -> tuple[tuple[Edit, ...], str]:
     """Return edits and text that recreate the templates' users: only new ones get a new claim."""
     templates = {key.partition("/")[2] for kind, key in objects if kind == RESOURCE_CLAIM_TEMPLATE.name}
     of_group = any(entry.template in templates for group in context.groups for entry in group.entries)
-    if of_group and (recreated := context.recreate_all_edit(unchanged)) is not None:
+    if of_group and (recreated := context.recreate_entity_edit(leave_unchanged)) is not None:
         return (
             recreated,
         ), f", then recreate {context.entity.kind} {context.entity.key} with all its members"
-    if pods := [pod for pod in context.waiting if any(one.template in templates for one in pod.spec.entries)]:
-        return (context.recreate_pods_edit(pods, unchanged),), f", then recreate {format_pod_names(pods)}"
+    if pods := [
+        pod for pod in context.waiting_pods if any(one.template in templates for one in pod.spec.entries)
+    ]:
+        return (
+            context.recreate_pods_edit(pods, leave_unchanged),
+        ), f", then recreate {format_pod_names(pods)}"
     return (), ""
 
 
-def _lower_count_remedy(claims: _EqualClaims, request: str, count: int, by: int) -> Remedy:
+def _lower_device_count_remedy(claims: _EqualClaims, request: str, count: int, by: int) -> Remedy:
     how = f"with {count_noun(count - by, 'device')} instead of {count} in request {request}"
     return claims.recreate_remedy(
-        "lowerRequest", how, _request_rewrite(request, lambda one: one.update(count=count - by))
+        "lowerRequest", how, _rewrite_for_device_request(request, lambda one: one.update(count=count - by))
     )
 
 
@@ -119,12 +125,14 @@ def _looser_claim_remedies(claims: _EqualClaims, taints: list[Taint]) -> Iterato
         ]:
             how = f"with a toleration of the taint {format_taint(taint)} in request {request.name}"
             yield claims.recreate_remedy(
-                "tolerate", how, _request_rewrite(request.name, partial(add_toleration, taint))
+                "tolerate", how, _rewrite_for_device_request(request.name, partial(add_toleration, taint))
             )
         for text in request.selectors:
             how = f"without the selector `{' '.join(text.split())}` in request {request.name}"
             yield claims.recreate_remedy(
-                "dropConstraint", how, _request_rewrite(request.name, partial(_remove_selector, text))
+                "dropConstraint",
+                how,
+                _rewrite_for_device_request(request.name, partial(_remove_selector, text)),
             )
     if claims.spec.constraints:
         how = f"without constraints on {first_few(one.attribute for one in claims.spec.constraints)}"
@@ -146,7 +154,7 @@ def _remove_selector(text: str, request: Manifest) -> None:
     request["selectors"] = [one for one in request.get("selectors") or () if one["cel"]["expression"] != text]
 
 
-def _request_rewrite(name: str, change: Rewrite) -> Rewrite:
+def _rewrite_for_device_request(name: str, change: Rewrite) -> Rewrite:
     """The rewrite of a claim or a template which makes `change` in one request or alternative."""
     parent, _, alternative = name.partition("/")
 
@@ -170,14 +178,13 @@ def _devices_spec(claim: Manifest) -> Manifest:
 
 
 def search_taint_rule_deletions(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """Yield a remedy that deletes as few DeviceTaintRules as are enough."""
-    rules = sorted(context.state.devices.taint_rules) if context.claims.any_devices else []
-    proved = prover.find_fewest(rules, lambda names: _delete_rules_remedy(context, names))
+    rules = sorted(context.state.devices.taint_rules) if context.waiting_claims.any_devices else []
+    proved = prover.find_fewest_items(rules, lambda names: _delete_taint_rules_remedy(context, names))
     if proved is not None:
         yield proved
 
 
-def _delete_rules_remedy(context: SearchContext, names: Sequence[str]) -> Remedy:
+def _delete_taint_rules_remedy(context: SearchContext, names: Sequence[str]) -> Remedy:
     rules = context.state.devices.taint_rules
     first = (
         "repair the devices, then "

@@ -13,11 +13,11 @@ from ganger.domain.kube.node_selectors import Requirement, equals_requirement, p
 from ganger.domain.kube.pod_affinity import REQUIRED
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.state.objects import Group
-from ganger.why.counterfactuals.search_context import SearchContext, unchanged, with_target_pods
+from ganger.why.counterfactuals.search_context import SearchContext, leave_unchanged, with_target_pods
 from ganger.why.counterfactuals.trials import Prover
 
 
-class _Rule(NamedTuple):
+class _DroppableRule(NamedTuple):
     """A rule that Pods can have: which shapes have it, and how it is removed from a manifest."""
 
     name: str
@@ -25,24 +25,24 @@ class _Rule(NamedTuple):
     drop: Callable[[Manifest], object]
 
 
-def search_dropped_rule(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
+def search_constraint_to_drop(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Yield a remedy that drops the first rule without which the object starts; group rules first."""
     for candidate, as_it_was in (*_drop_topology_remedies(context), *_drop_pod_rule_remedies(context)):
         proved = prover.prove(candidate)
-        if proved is not None and not prover.starts_with(as_it_was):
+        if proved is not None and not prover.job_starts_after(as_it_was):
             yield proved
             return
 
 
 def _drop_topology_remedies(context: SearchContext) -> Iterator[tuple[Remedy, tuple[Edit, ...]]]:
-    """Changes, each with the edits that recreate the same objects without a change."""
+    """Yield remedies that drop a topology constraint, each with edits that only recreate the objects."""
     for group in context.groups:
         if group.topology_key is not None:
-            recreated = context.recreate_all_edit(partial(_drop_group_constraints, group))
-            as_it_was = context.recreate_all_edit(unchanged)
+            recreated = context.recreate_entity_edit(partial(_drop_group_constraints, group))
+            as_it_was = context.recreate_entity_edit(leave_unchanged)
             if recreated is not None and as_it_was is not None:
                 is_made = group.foreign and bool(context.state.schedules)  # there may be no such object
-                what = "its job" if is_made else f"{group.kind} {group.key}{_members_clause(context)}"
+                what = "its job" if is_made else f"{group.kind} {group.key}{_pods_or_tree_clause(context)}"
                 if group.foreign and not is_made and len(context.groups) > 1:
                     root = context.groups[0]
                     part = "" if group is root else f"subgroup {group.name.removeprefix(f'{root.name}.')} of "
@@ -57,7 +57,7 @@ def _drop_topology_remedies(context: SearchContext) -> Iterator[tuple[Remedy, tu
                 yield candidate, (as_it_was,)
 
 
-def _members_clause(context: SearchContext) -> str:
+def _pods_or_tree_clause(context: SearchContext) -> str:
     return " and its Pods" if len(context.groups) == 1 else " and its whole tree"
 
 
@@ -68,24 +68,26 @@ def _drop_group_constraints(group: Group, manifest: Manifest) -> None:
 
 def _drop_pod_rule_remedies(context: SearchContext) -> Iterator[tuple[Remedy, tuple[Edit, ...]]]:
     for rule in (_node_selector_rule(context.imposed), *_RULES):
-        pods = [pod for pod in context.waiting if rule.has(pod.spec.shape)]
+        pods = [pod for pod in context.waiting_pods if rule.has(pod.spec.shape)]
         if pods:
             words, edits = f"remove the {rule.name} from", (context.recreate_pods_edit(pods, rule.drop),)
             candidate = with_target_pods(
                 Remedy(kind="dropConstraint", phrase=(words,), edits=edits, before=rule.name), pods
             )
-            yield candidate, (context.recreate_pods_edit(pods, unchanged),)
+            yield candidate, (context.recreate_pods_edit(pods, leave_unchanged),)
 
 
-def _node_selector_rule(imposed: Collection[tuple[str, str]]) -> _Rule:
-    """The nodeSelector without the entries that are `imposed`: a queue would add these again."""
+def _node_selector_rule(imposed: Collection[tuple[str, str]]) -> _DroppableRule:
+    """Return the rule that drops the nodeSelector, but for `imposed` entries: a queue adds these again."""
 
     def drop(pod: Manifest) -> None:
         selector = pod["spec"].pop("nodeSelector", None) or {}
         if kept := {key: value for key, value in selector.items() if (key, value) in imposed}:
             pod["spec"]["nodeSelector"] = kept
 
-    return _Rule("nodeSelector", lambda shape: any(each not in imposed for each in shape.node_selector), drop)
+    return _DroppableRule(
+        "nodeSelector", lambda shape: any(each not in imposed for each in shape.node_selector), drop
+    )
 
 
 def _required_affinity_dropper(kind: str) -> Callable[[Manifest], object]:
@@ -108,39 +110,41 @@ def _drop_host_ports(pod: Manifest) -> None:
             port.pop("hostPort", None)
 
 
-def _has_terms_predicate(field: str) -> Callable[[PodShape], bool]:
+def _affinity_terms_predicate(field: str) -> Callable[[PodShape], bool]:
     return lambda shape: bool(
         shape.peer is not None and shape.peer.terms is not None and getattr(shape.peer.terms, field)
     )
 
 
 _RULES = (
-    _Rule(
+    _DroppableRule(
         "required node affinity",
         lambda shape: shape.required is not None,
         _required_affinity_dropper("nodeAffinity"),
     ),
-    _Rule(
+    _DroppableRule(
         "topology spread constraints that say DoNotSchedule",
         lambda shape: any(constraint.hard for constraint in shape.spread),
         _drop_hard_spread,
     ),
-    _Rule(
-        "required pod affinity", _has_terms_predicate("affinity"), _required_affinity_dropper("podAffinity")
+    _DroppableRule(
+        "required pod affinity",
+        _affinity_terms_predicate("affinity"),
+        _required_affinity_dropper("podAffinity"),
     ),
-    _Rule(
+    _DroppableRule(
         "required pod anti-affinity",
-        _has_terms_predicate("anti_affinity"),
+        _affinity_terms_predicate("anti_affinity"),
         _required_affinity_dropper("podAntiAffinity"),
     ),
-    _Rule("host ports", lambda shape: bool(shape.host_ports), _drop_host_ports),
+    _DroppableRule("host ports", lambda shape: bool(shape.host_ports), _drop_host_ports),
 )
 
 
 def search_selector_fix(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Yield a remedy that corrects or removes the label requirements that no node meets.
 
-    A requirement is only removed if others remain. `search_dropped_rule` removes a whole selector.
+    A requirement is only removed if others remain. `search_constraint_to_drop` removes a whole selector.
     """
     nodes = context.state.nodes
     changes: dict[Requirement, Requirement | None] = {}
@@ -159,13 +163,13 @@ def search_selector_fix(context: SearchContext, prover: Prover) -> Iterator[Reme
     remedy = Remedy(kind="dropConstraint", phrase=(f"remove {old} from",), before=old)
     if any(changes.values()):
         remedy = Remedy(kind="correctValue", phrase=(f"replace {old} with {new} in",), before=old, after=new)
-    pods = [pod for pod in context.waiting if pod.spec.shape in shapes]
-    edits = (context.recreate_pods_edit(pods, partial(_replace_requirements, changes)),)
+    pods = [pod for pod in context.waiting_pods if pod.spec.shape in shapes]
+    edits = (context.recreate_pods_edit(pods, partial(_replace_node_requirements, changes)),)
     if (proved := prover.prove(with_target_pods(replace(remedy, edits=edits), pods))) is not None:
         yield proved
 
 
-def _replace_requirements(changes: Mapping[Requirement, Requirement | None], pod: Manifest) -> None:
+def _replace_node_requirements(changes: Mapping[Requirement, Requirement | None], pod: Manifest) -> None:
     def apply_changes(asked: Iterable[Requirement]) -> list[Requirement]:
         return [new for old in asked if (new := changes.get(old, old)) is not None]
 

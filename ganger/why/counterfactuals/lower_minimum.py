@@ -14,9 +14,11 @@ _MAX_GROUPS = 8
 
 
 def search_lower_minimum(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """The highest lower minimum that is enough. Of several groups, the lowest ones in the tree are tried
-    first. In the alpha versions of 1.35 and 1.36, minCount cannot change."""
-    if len(context.pods_to_place) > len(context.waiting):
+    """Yield a remedy that lowers a gang's minimum by as little as is enough. PodGroups are tried first.
+
+    In the alpha versions of 1.35 and 1.36, minCount cannot change.
+    """
+    if len(context.pods_to_place) > len(context.waiting_pods):
         return  # the leader would start without room for its followers
     leaves_first = sorted(context.groups, key=lambda group: group.kind != POD_GROUP)
     gangs = [group for group in leaves_first if group.min_count > 1 and group.alpha is None]
@@ -24,7 +26,7 @@ def search_lower_minimum(context: SearchContext, prover: Prover) -> Iterator[Rem
         if _set_minimum_edit(context, group, 1) is None:
             continue
         guess = context.shortfall.missing if len(context.groups) == 1 else 0
-        found = prover.find_smallest(
+        found = prover.find_smallest_number(
             group.min_count - 1, partial(_lower_minimum_remedy, context, group), guess=guess
         )
         if found is not None:
@@ -58,4 +60,4 @@ def _set_minimum_edit(context: SearchContext, group: Group, minimum: int) -> Edi
 
     if group.kind == POD_GROUP:
         return ChangeObject(group.kind, group.key, set_minimum)
-    return context.recreate_all_edit(set_minimum)
+    return context.recreate_entity_edit(set_minimum)

@@ -7,14 +7,14 @@ from ganger.domain.findings.edits import Configure
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.wording import format_pod_names
 from ganger.domain.state.objects import COMPOSITE
-from ganger.why.counterfactuals.search_context import SearchContext, unchanged
+from ganger.why.counterfactuals.search_context import SearchContext, leave_unchanged
 from ganger.why.counterfactuals.trials import Prover
 
 _MAX_SHAPES = 4
 
 
-def search_lean_siblings(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """Configure `siblings: lean`, if a tree waits and it is not set."""
+def search_siblings_lean_setting(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
+    """Yield a remedy that sets `siblings: lean`: each group of a tree gets its minimum before extras."""
     config = context.state.config
     if context.entity.kind != COMPOSITE or config.siblings == "lean":
         return
@@ -33,16 +33,16 @@ def search_lean_siblings(context: SearchContext, prover: Prover) -> Iterator[Rem
         yield proved
 
 
-def search_member_order(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
+def search_member_reordering(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Yield a remedy that recreates the Pods of one shape, so that they are tried after the others."""
     if len(context.shapes) < 2:
         return
     for shape in context.shapes[:_MAX_SHAPES]:
-        pods = [pod for pod in context.waiting if pod.spec.shape == shape]
+        pods = [pod for pod in context.waiting_pods if pod.spec.shape == shape]
         candidate = Remedy(
             kind="reorder",
             phrase=(f"recreate {format_pod_names(pods)}, to be tried after the others",),
-            edits=(context.recreate_pods_edit(pods, unchanged),),
+            edits=(context.recreate_pods_edit(pods, leave_unchanged),),
             subjects=tuple(pod.subject for pod in pods),
         )
         proved = prover.prove(candidate)

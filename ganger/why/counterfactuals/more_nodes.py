@@ -24,11 +24,11 @@ from ganger.domain.state.state import State
 from ganger.domain.volumes.topology import ZONE
 from ganger.why.counterfactuals.cordons import remove_cordon, remove_problem_taints
 from ganger.why.counterfactuals.node_labels import labels_selected_by
-from ganger.why.counterfactuals.protected_pods import is_on_every_node
+from ganger.why.counterfactuals.protected_pods import is_daemon_set
 from ganger.why.counterfactuals.search_context import SearchContext
 from ganger.why.counterfactuals.shortfall import RoomShortfall
 from ganger.why.counterfactuals.trials import Prover
-from ganger.why.explaining.topology_domains import kind_of_domain
+from ganger.why.explaining.topology_domains import domain_noun
 
 _MAX_NEW_NODES: Final = 5_000
 """The size of the largest cluster that Kubernetes supports. No trial adds more nodes than that."""
@@ -37,7 +37,7 @@ _MAX_NODE_KINDS: Final = 8
 
 
 class _NewNodes(NamedTuple):
-    """The model of each node that may be added, in order. The first `guess` nodes seem to be enough."""
+    """Nodes to add, each as the name of the node that it copies. The first `guess` seem to be enough."""
 
     models: Sequence[str]
     guess: int
@@ -51,28 +51,30 @@ def search_more_nodes(context: SearchContext, prover: Prover) -> Iterator[Remedy
         for each in models[:_MAX_NODE_KINDS]
     )
     best: tuple[int, Remedy] | None = None
-    for new in (*_multi_domain_plans(context, models), *of_one_kind):
+    for new in (*_new_nodes_across_domains(context, models), *of_one_kind):
         if best is None or new.guess < best[0] or len(context.shapes) > 1 or best[1].evicts:
             limit = len(new.models) if best is None else min(len(new.models), best[0] - 1)
             best = (
-                prover.find_smallest(limit, partial(_add_nodes_remedy, context, new.models), guess=new.guess)
+                prover.find_smallest_number(
+                    limit, partial(_add_nodes_remedy, context, new.models), guess=new.guess
+                )
                 or best
             )
     if best is None and _needs_new_node_kind(context):
         requests = [
             Counter({name: int(amount) for name, amount in pod.spec.shape.requests})
-            for pod in context.waiting
+            for pod in context.waiting_pods
         ]
         best = _search_new_node_kind(context, prover, reduce(or_, requests), most)
         if best is None and len(requests) > 1:  # the Pods may have to share one node
             best = _search_new_node_kind(context, prover, reduce(add, requests), 1)
-    if best is None and models and context.claims.any_volumes:
+    if best is None and models and context.waiting_claims.any_volumes:
         best = _search_other_zones(context, prover, [models[0]] * most)
     if best is not None:
         yield best[1]
 
 
-def _multi_domain_plans(context: SearchContext, models: Sequence[str]) -> Iterator[_NewNodes]:
+def _new_nodes_across_domains(context: SearchContext, models: Sequence[str]) -> Iterator[_NewNodes]:
     """For a tree whose groups each need one domain: the nodes that complete the nearest domains."""
     inner = next((each for each in context.groups[1:] if each.topology_key), None)
     if inner is None:
@@ -95,8 +97,8 @@ def _multi_domain_plans(context: SearchContext, models: Sequence[str]) -> Iterat
         yield _NewNodes(plan, len(plan))
 
 
-def _facts_as_new_node(context: SearchContext, model: str) -> NodeFacts:
-    become_new_node(f"{model}-new", "", node := deepcopy(context.stored("Node", model)))
+def _facts_of_fresh_copy(context: SearchContext, model: str) -> NodeFacts:
+    rewrite_as_new_node(f"{model}-new", "", node := deepcopy(context.stored("Node", model)))
     return node_facts(node)
 
 
@@ -110,7 +112,9 @@ def _search_other_zones(
     zones = {nodes.facts(name).labels.get(ZONE, "") for name in context.state.node_records}
     for zone in sorted(zones - {"", labels[ZONE]})[:_MAX_NODE_KINDS]:
         if (
-            found := prover.find_smallest(len(models), partial(_add_nodes_remedy, context, models, zone=zone))
+            found := prover.find_smallest_number(
+                len(models), partial(_add_nodes_remedy, context, models, zone=zone)
+            )
         ) is not None:
             return found
     return None
@@ -122,7 +126,7 @@ def _model_nodes(context: SearchContext) -> list[str]:
     Nodes which could serve its volumes and devices come first. Those that it may not use come last: they help
     only together with another change.
     """
-    serves, kinds = context.claims.could_be_served_on, dict[object, str]()
+    serves, kinds = context.waiting_claims.could_be_served_on, dict[object, str]()
     for name in sorted(context.state.node_records, key=lambda node: (not serves(node), node)):
         kinds.setdefault(
             (_node_kind_key(context.state.nodes.facts(name)), NodeDrivers(context, name).kind), name
@@ -130,7 +134,9 @@ def _model_nodes(context: SearchContext) -> list[str]:
     large = (
         name
         for name in kinds.values()
-        if any(_is_large_enough(context, context.state.nodes.facts(name), shape) for shape in context.shapes)
+        if any(
+            _is_node_large_enough(context, context.state.nodes.facts(name), shape) for shape in context.shapes
+        )
     )
     return sorted(
         large,
@@ -146,7 +152,7 @@ def _may_use_node_like(context: SearchContext, model: str) -> bool:
     """Return True if a waiting Pod may use a new node like `model`, in the domain of the bound members."""
     state, node = context.state, context.state.nodes.facts(model)
     if node.taints or node.unschedulable:
-        node = _facts_as_new_node(context, model)
+        node = _facts_of_fresh_copy(context, model)
     if context.groups and (key := context.groups[0].topology_key):
         bound = state.bound_pods_below(context.entity.kind, context.entity.key)
         taken = {
@@ -164,13 +170,14 @@ def _needs_new_node_kind(context: SearchContext) -> bool:
     every = [context.state.nodes.facts(name) for name in context.state.node_records]
     return any(
         not any(
-            _is_large_enough(context, facts, shape) and _matches_selector(facts, shape) for facts in every
+            _is_node_large_enough(context, facts, shape) and _matches_node_selector(facts, shape)
+            for facts in every
         )
         for shape in context.shapes
     )
 
 
-def _matches_selector(facts: NodeFacts, shape: PodShape) -> bool:
+def _matches_node_selector(facts: NodeFacts, shape: PodShape) -> bool:
     return all(facts.labels.get(key) == value for key, value in shape.node_selector)
 
 
@@ -186,29 +193,29 @@ def _is_node_name_label(name: str, key: str, value: str) -> bool:
     return key == HOSTNAME or value == name
 
 
-def _is_large_enough(context: SearchContext, facts: NodeFacts, shape: PodShape) -> bool:
-    asked = {PODS: 1} | {resource: int(amount) for resource, amount in shape.requests}
+def _is_node_large_enough(context: SearchContext, facts: NodeFacts, shape: PodShape) -> bool:
+    requests = {PODS: 1} | {resource: int(amount) for resource, amount in shape.requests}
     devices = NodeDrivers(context, facts.name).device_count
 
-    def offered(resource: str) -> int:
+    def offered_amount(resource: str) -> int:
         as_devices = devices if context.state.devices.class_for_extended_resource(resource) else 0
         return int(facts.allocatable.get(resource, 0)) or as_devices
 
-    return all(offered(resource) >= amount for resource, amount in asked.items())
+    return all(offered_amount(resource) >= amount for resource, amount in requests.items())
 
 
 def _add_nodes_remedy(context: SearchContext, models: Sequence[str], number: int, zone: str = "") -> Remedy:
     """Return the remedy that adds a node like each of the first `number` of `models`."""
     numbers, edits = Counter(models[:number]), list[ChangeObject]()
     for model, copies in numbers.items():
-        drivers, left = NodeDrivers(context, model), _left_by_daemon_sets(context, model)
+        drivers, left = NodeDrivers(context, model), _allocatable_after_daemon_sets(context, model)
         for name in islice(_unused_node_names(context, model), copies):
             edits += [
-                ChangeObject("Node", model, partial(become_new_node, name, zone, left=left)),
-                *drivers.copy_edits(name),
+                ChangeObject("Node", model, partial(rewrite_as_new_node, name, zone, left=left)),
+                *drivers.edits_to_copy_to(name),
             ]
     where = f", but in zone {zone}" if zone else _zone_and_devices_clause(context, models[0])
-    key, nodes = _domain_key(context), context.state.nodes
+    key, nodes = _smallest_topology_key(context), context.state.nodes
     sizes = Counter(filter(None, (nodes.facts(name).labels.get(key) for name in nodes.names())))
     return Remedy(
         kind="addNodes",
@@ -222,17 +229,17 @@ def _add_nodes_remedy(context: SearchContext, models: Sequence[str], number: int
     )
 
 
-def _left_by_daemon_sets(context: SearchContext, model: str) -> dict[str, str]:
-    """Return what the DaemonSet Pods of `model` leave of the resources that they request."""
+def _allocatable_after_daemon_sets(context: SearchContext, model: str) -> dict[str, str]:
+    """Return the allocatable amounts of `model` less the requests of its DaemonSet Pods, by resource."""
     pods = (pod for pod in context.pods_by_node.get(model, ()) if not is_expected_to_end(pod))
     taken = Counter[str]()
-    for pod in (each for each in pods if is_on_every_node(context.workload_of(each))):
+    for pod in (each for each in pods if is_daemon_set(context.workload_of(each))):
         taken.update({PODS: 1} | {name: int(amount) for name, amount in pod.spec.shape.requests})
     has = context.state.nodes.facts(model).allocatable
     return {name: to_quantity(name, max(int(has[name]) - taken[name], 0)) for name in taken if name in has}
 
 
-def _domain_key(context: SearchContext) -> str:
+def _smallest_topology_key(context: SearchContext) -> str:
     """Return the label of the smallest domain that the job needs; the host name if it needs none."""
     keys = [each.topology_key for group in context.groups for each in group.followers]
     return next(filter(None, (*keys, *(each.topology_key for each in reversed(context.groups)))), HOSTNAME)
@@ -248,14 +255,14 @@ def _format_node_count(number: int) -> str:
 
 def _describe_new_nodes(context: SearchContext, numbers: Mapping[str, int]) -> str:
     """Return `2 nodes like n1 to rack r1`. `numbers` are by model. A domain is named if the job needs one."""
-    key = _domain_key(context)
+    key = _smallest_topology_key(context)
     domains = [context.state.nodes.facts(model).labels.get(key, model) for model in numbers]
     (model, number), *others = numbers.items()
     if _is_node_name_label(model, key, domains[0]):
         return f"{_format_node_count(sum(numbers.values()))} like {model}"
     if not others:
-        return f"{_format_node_count(number)} like {model} to {kind_of_domain(key)} {domains[0]}"
-    racks = f"{len(domains)} {plural(kind_of_domain(key))}"
+        return f"{_format_node_count(number)} like {model} to {domain_noun(key)} {domains[0]}"
+    racks = f"{len(domains)} {plural(domain_noun(key))}"
     if len(set(numbers.values())) == 1:
         return f"{_format_node_count(number)} to each of {racks}, such as {first_few(domains)}"
     shares = (f"{number} to {domain}" for number, domain in zip(numbers.values(), domains, strict=True))
@@ -265,12 +272,12 @@ def _describe_new_nodes(context: SearchContext, numbers: Mapping[str, int]) -> s
 def _zone_and_devices_clause(context: SearchContext, model: str) -> str:
     """Describe what a node has for the claims of the waiting Pods: ` (zone a, 8 devices)`."""
     zone, drivers = context.state.nodes.facts(model).labels.get(ZONE), NodeDrivers(context, model)
-    parts = [f"zone {zone}"] if zone and context.claims.any_volumes else []
+    parts = [f"zone {zone}"] if zone and context.waiting_claims.any_volumes else []
     parts += [count_noun(drivers.device_count, "device")] if drivers.device_count else []
     return f" ({', '.join(parts)})" if parts else ""
 
 
-def become_new_node(name: str, zone: str, node: Manifest, left: Mapping[str, str] | None = None) -> None:
+def rewrite_as_new_node(name: str, zone: str, node: Manifest, left: Mapping[str, str] | None = None) -> None:
     """Turn `node` into a new, schedulable one with the name `name`, and in `zone` if that is not empty.
 
     `left` replaces its allocatable amounts.
@@ -300,7 +307,7 @@ def _search_new_node_kind(
     every = [context.state.nodes.facts(name) for name in context.state.nodes.names()]
     every = [each for each in every if labels.items() <= each.labels.items()] or every
     sizes = [Counter({name: int(amount) for name, amount in each.allocatable.items()}) for each in every]
-    size = min(sizes, key=lambda each: _size_sort_key(requests, each), default=Counter({PODS: most}))
+    size = min(sizes, key=lambda each: _node_size_sort_key(requests, each), default=Counter({PODS: most}))
     lacking = {
         name: round_up_to_quota_unit(name, requests[name])
         for name in sorted(requests - size, key=gpus_first_key)
@@ -331,22 +338,22 @@ def _search_new_node_kind(
             for_job=number,
         )
 
-    return prover.find_smallest(most, add_nodes_remedy)
+    return prover.find_smallest_number(most, add_nodes_remedy)
 
 
-def _size_sort_key(asked: Counter[str], size: Counter[str]) -> tuple[int, list[int]]:
+def _node_size_sort_key(requests: Counter[str], size: Counter[str]) -> tuple[int, list[int]]:
     """The sort key of node sizes: few resources are lacking, and it has much of the scarcest ones."""
-    return len(asked - size), [-size[name] for name in sorted(asked, key=gpus_first_key)]
+    return len(requests - size), [-size[name] for name in sorted(requests, key=gpus_first_key)]
 
 
 class NodeDrivers:
-    """The drivers of the node `model`, as far as the waiting Pods need them.
+    """The ResourceSlices and the CSINode of the node `model`, as far as the waiting Pods need them.
 
     A pool which other nodes use too does not grow with a new node, so it is left out.
     """
 
     def __init__(self, context: SearchContext, model: str) -> None:
-        state, claims = context.state, context.claims
+        state, claims = context.state, context.waiting_claims
         pools = state.devices.pools.candidates_for_node(model) if claims.any_devices else []
         self._model = model
         self._slices = [one for pool in pools if pool.is_local_to(model) for one in pool.slices]
@@ -355,26 +362,26 @@ class NodeDrivers:
 
     @property
     def kind(self) -> Hashable:
-        """Equal for nodes with as many devices and the same limits of volumes."""
+        """A key that is equal for nodes with as many devices and the same volume limits."""
         return self.device_count, self._csi_node and tuple(sorted(self._csi_node.limits.items()))
 
-    def copy_edits(self, node: str) -> Iterator[ChangeObject]:
+    def edits_to_copy_to(self, node: str) -> Iterator[ChangeObject]:
         for one in self._slices:
-            yield ChangeObject("ResourceSlice", one.name, partial(_move_slice, node))
+            yield ChangeObject("ResourceSlice", one.name, partial(_rewrite_slice_for_node, node))
         if self._csi_node is not None:
-            yield ChangeObject("CSINode", self._model, partial(_move_csi_node, node))
+            yield ChangeObject("CSINode", self._model, partial(_rewrite_csi_node_for_node, node))
 
 
 def driver_copy_edits(state: State, model: str, node: str) -> Iterator[ChangeObject]:
     """Yield edits that copy the ResourceSlices and CSINode of `model` to `node`, whichever Pods wait."""
     for pool in state.devices.pools.candidates_for_node(model):
         for one in pool.slices if pool.is_local_to(model) else ():
-            yield ChangeObject("ResourceSlice", one.name, partial(_move_slice, node))
+            yield ChangeObject("ResourceSlice", one.name, partial(_rewrite_slice_for_node, node))
     if model in state.volumes.csi_nodes:
-        yield ChangeObject("CSINode", model, partial(_move_csi_node, node))
+        yield ChangeObject("CSINode", model, partial(_rewrite_csi_node_for_node, node))
 
 
-def _move_slice(node: str, manifest: Manifest) -> None:
+def _rewrite_slice_for_node(node: str, manifest: Manifest) -> None:
     manifest["metadata"] = {"name": f"{node}-{manifest['metadata']['name']}"}
     spec = manifest["spec"]
     spec["pool"]["name"] = f"{node}/{spec['pool']['name']}"
@@ -383,17 +390,17 @@ def _move_slice(node: str, manifest: Manifest) -> None:
         if part.get("nodeName"):
             part["nodeName"] = node
     for device in devices:
-        _renew_uuids(node, device)
+        _replace_device_uuids(node, device)
 
 
-def _renew_uuids(node: str, device: Manifest) -> None:
-    """A selector for one particular device must not match its copy. Equal values stay equal."""
+def _replace_device_uuids(node: str, device: Manifest) -> None:
+    """Derive new UUIDs, so that a selector for one device misses its copy. Equal values stay equal."""
     for name, value in (device.get("attributes") or {}).items():
         if name.lower().endswith("uuid") and value.get("string"):
             value["string"] = sha256(f"{node}/{value['string']}".encode()).hexdigest()
 
 
-def _move_csi_node(node: str, manifest: Manifest) -> None:
+def _rewrite_csi_node_for_node(node: str, manifest: Manifest) -> None:
     manifest["metadata"] = {"name": node}
     for driver in (manifest.get("spec") or {}).get("drivers") or ():
         driver["nodeID"] = node

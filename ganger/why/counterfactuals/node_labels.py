@@ -17,7 +17,7 @@ _PLACEHOLDER_VALUE = "a"
 
 
 def search_node_labels(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """Add the missing labels to as few nodes as are enough."""
+    """Yield a remedy that adds the missing labels to as few nodes as are enough."""
     for labels in _candidate_label_sets(context):
         nodes = (name for name in context.state.node_records if _can_add_labels(context, name, labels))
         for proved in search_fewest_nodes(
@@ -56,7 +56,6 @@ def labels_selected_by(shape: PodShape) -> dict[str, str]:
 
 
 def _topology_keys(context: SearchContext) -> list[str]:
-    """The labels that define topology domains for the waiting groups and Pods."""
     keys = [group.topology_key for group in context.groups]
     for shape in context.shapes:
         keys += [constraint.topology_key for constraint in shape.spread if constraint.hard]

@@ -43,7 +43,7 @@ class ProtectedPods:
         self._devices = {name for name in requested if "/" in name}
         self._daemons: set[object] = set()
 
-    def must_stay(self, pods: Sequence[Pod], *, are_idle: bool = False) -> bool:
+    def must_keep_running(self, pods: Sequence[Pod], *, are_idle: bool = False) -> bool:
         """Whether `pods`, which are of one job, must stay. Pods that `are_idle` serve no others.
 
         This reads a manifest, but only one for a DaemonSet: that owns all Pods with its labels.
@@ -52,7 +52,7 @@ class ProtectedPods:
         if (first.namespace, first.labels) in self._daemons or any(map(self._may_be_needed, pods)):
             return True
         made_by = self._workload_of(first)
-        kind = _kind_of(made_by)
+        kind = _workload_kind(made_by)
         if kind in _PER_NODE_OWNERS and first.labels:
             self._daemons.add((first.namespace, first.labels))
         if kind in _PER_NODE_OWNERS or made_by in self._workloads:
@@ -71,13 +71,13 @@ class ProtectedPods:
         return is_tied or other.subject in self._workloads or is_system_pod(other)
 
 
-def _kind_of(workload: str | None) -> str:
+def _workload_kind(workload: str | None) -> str:
     return (workload or "").partition("/")[0].partition(".")[0]
 
 
-def is_on_every_node(workload: str | None) -> bool:
-    """Return True if a new node gets a Pod of `workload`, too. That is as `DaemonSet/default/agent`."""
-    return _kind_of(workload) == "DaemonSet"
+def is_daemon_set(workload: str | None) -> bool:
+    """Return True for a `workload` such as `DaemonSet/default/agent`."""
+    return _workload_kind(workload) == "DaemonSet"
 
 
 def _has_affinity_link(pod: Pod, other: Pod, namespaces: Namespaces) -> bool:

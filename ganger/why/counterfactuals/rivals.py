@@ -71,7 +71,10 @@ def needs_only_resources(state: State, pod: Pod) -> bool:
 
 
 class Rivalry:
-    """The free capacity of `state` for the Pods of `own`. Rivals are given as the number with each demand."""
+    """Counts whether the job `own` still fits if other waiting Pods, its rivals, take capacity first.
+
+    Rivals are given as the number with each demand.
+    """
 
     def __init__(self, state: State, own: Entity) -> None:
         self._state, self._own = state, own
@@ -87,8 +90,8 @@ class Rivalry:
         self._capacity = CapacityBound(state)
 
     @cached_property
-    def _is_countable(self) -> bool:
-        """Return True if counting resources determines whether the job fits."""
+    def _is_decided_by_resources(self) -> bool:
+        """True if counting resources determines whether the job fits."""
         if self._state.config.added_plugins:
             return False  # a filter of another package can read more of a Pod than a Demand has
         if any(each.followers or (each.parent and each.topology_key) for each in self._groups):
@@ -102,13 +105,17 @@ class Rivalry:
         """
         rivals = self._rivals_that_may_fit(rivals)
         if not rivals or (
-            self._is_countable and any(self._job_fits(domain, rivals) for domain in self._rows_with_room)
+            self._is_decided_by_resources
+            and any(self._job_fits_despite_rivals(domain, rivals) for domain in self._node_rows_with_room)
         ):
             return []
         rows = [
-            row for by_shape in self._rows_with_room.values() for some in by_shape.values() for row in some
+            row
+            for by_shape in self._node_rows_with_room.values()
+            for some in by_shape.values()
+            for row in some
         ]
-        nodes = rows if rows and self._is_countable else slice(None)
+        nodes = rows if rows and self._is_decided_by_resources else slice(None)
         return [
             rival
             for rival in rivals
@@ -118,18 +125,18 @@ class Rivalry:
             )
         ]
 
-    def nodes_needed(self, rivals: Mapping[Demand, int], new: NodeFacts, most: int) -> int | None:
+    def new_nodes_needed(self, rivals: Mapping[Demand, int], new: NodeFacts, most: int) -> int | None:
         """Count the nodes like `new` with which the job fits in any order; None if over `most`.
 
         More nodes can let a rival gang fit, which then needs further nodes. So the number is raised until it
         lets no further rival in.
         """
-        if (domain := self._domain_of(new)) is None or not self._is_countable:
+        if (domain := self._domain_of(new)) is None or not self._is_decided_by_resources:
             return None
         fitting: Mapping[Demand, int] = {}
 
         def is_enough(number: int) -> bool:
-            return self._job_fits(domain, fitting, new, number)
+            return self._job_fits_despite_rivals(domain, fitting, new, number)
 
         while (number := bisect_left(range(most + 1), True, lo=1, key=is_enough)) <= most:
             if len(more := self._rivals_that_may_fit(rivals, new, number)) <= len(fitting):
@@ -139,7 +146,7 @@ class Rivalry:
 
     @cached_property
     def _allowed_nodes(self) -> Mask:
-        """The nodes that one of the job's Pods may use."""
+        """A mask of the nodes that one of the job's Pods may use."""
         return reduce(np.logical_or, (node_eligibility(self._usage, shape).allowed for shape in self._shapes))
 
     def _domain_of(self, node: NodeFacts) -> str | None:
@@ -156,7 +163,7 @@ class Rivalry:
         return {each.labels.get(str(self._topology_key)) for each in facts}
 
     @cached_property
-    def _rows_with_room(self) -> dict[str, dict[PodShape, list[int]]]:
+    def _node_rows_with_room(self) -> dict[str, dict[PodShape, list[int]]]:
         """By topology domain and shape, the nodes that have room for one of the job's Pods."""
         usage, rows = self._usage, dict[str, dict[PodShape, list[int]]]()
         for shape in self._shapes if len(usage) else ():
@@ -185,28 +192,31 @@ class Rivalry:
             if new is None:
                 return self._capacity.may_fit(rival)
             return rival.needed <= sum(
-                min(count, self._capacity.max_pods(shape, rival) + number * _pods_fitting_on(new, shape))
+                min(
+                    count,
+                    self._capacity.max_pods(shape, rival) + number * _count_fitting_on_empty_node(new, shape),
+                )
                 for shape, count in rival.counts
             )
 
         return {each: count for each, count in rivals.items() if may_come_first(each) and may_fit(each)}
 
-    def _job_fits(
+    def _job_fits_despite_rivals(
         self, domain: str, rivals: Mapping[Demand, int], new: NodeFacts | None = None, number: int = 0
     ) -> bool:
         """Whether enough of the job's Pods have a place in `domain`, with `number` more nodes like `new`."""
         places = (
-            min(self._count_safe_places(each, domain, rivals, new, number), n)
+            min(self._count_surely_fitting_pods(each, domain, rivals, new, number), n)
             for each, n in self._shapes.items()
         )
         return sum(places) >= self._needed
 
-    def _count_safe_places(
+    def _count_surely_fitting_pods(
         self, shape: PodShape, domain: str, rivals: Mapping[Demand, int], new: NodeFacts | None, number: int
     ) -> int:
-        usage, rows = self._usage, self._rows_with_room.get(domain, {}).get(shape, [])
+        usage, rows = self._usage, self._node_rows_with_room.get(domain, {}).get(shape, [])
         names = [name for name, _ in shape.requests if name in usage.columns.column]
-        new = new if new is not None and _pods_fitting_on(new, shape) else None
+        new = new if new is not None and _count_fitting_on_empty_node(new, shape) else None
         pods: Counter[Amounts] = Counter()
         on_rows, on_new = [set[Amounts]() for _ in rows], set[Amounts]()
 
@@ -217,7 +227,7 @@ class Rivalry:
             for other, count in rival.counts:
                 fitting = np.flatnonzero(self._capacity.max_pods_by_node(other, rival)[rows]).tolist()
                 targets = [on_rows[index] for index in fitting]
-                targets += [on_new] if new is not None and _pods_fitting_on(new, other) else []
+                targets += [on_new] if new is not None and _count_fitting_on_empty_node(new, other) else []
                 if targets:
                     pods[request := amounts(other)] += count * times
                     for target in targets:
@@ -233,11 +243,10 @@ class Rivalry:
         if new is not None:
             whole = tuple(int(new.allocatable[name]) for name in (PODS, *names))
             nodes[FreeNode(whole, frozenset(on_new))] += number
-        return min_places_left(amounts(shape), nodes, pods)
+        return min_pods_fitting_after_rivals(amounts(shape), nodes, pods)
 
 
-def _pods_fitting_on(node: NodeFacts, shape: PodShape) -> int:
-    """Count the Pods of `shape` that fit on `node` if it is empty."""
+def _count_fitting_on_empty_node(node: NodeFacts, shape: PodShape) -> int:
     if not fits_if_empty(node, shape):
         return 0
     requests = ((PODS, 1), *shape.requests)
@@ -257,13 +266,15 @@ def _pods_fitting_on(node: NodeFacts, shape: PodShape) -> int:
 
 
 class FreeNode(NamedTuple):
-    """What a node has `free`, and the requests of the `rivals` that could be placed on it."""
+    """A node's `free` amounts, and the requests of the other waiting Pods that could be placed on it."""
 
     free: Amounts
     rivals: frozenset[Amounts]
 
 
-def min_places_left(request: Amounts, nodes: Mapping[FreeNode, int], rivals: Mapping[Amounts, int]) -> int:
+def min_pods_fitting_after_rivals(
+    request: Amounts, nodes: Mapping[FreeNode, int], rivals: Mapping[Amounts, int]
+) -> int:
     """Return how many Pods with `request` surely fit. `nodes` and `rivals` map to their numbers."""
     places = {node: count_pods_that_fit(zip(node.free, request, strict=True)) for node in nodes}
     contested = {node: count for node, count in nodes.items() if node.rivals}

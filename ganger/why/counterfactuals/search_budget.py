@@ -21,8 +21,8 @@ SURVIVED_ERRORS: tuple[type[Exception], ...] = (Exception,)
 """The errors that cost only one remedy. The tests survive none."""
 
 
-def decisions_for(objects: int) -> int:
-    """The decisions for a search without a deadline. Each takes longer with more Pods and nodes."""
+def decision_limit_for_size(objects: int) -> int:
+    """Return how many decisions a search without a deadline gets: fewer with more Pods and nodes."""
     return max(_OBJECTS_IN_ALL_DECISIONS // (objects + _OVERHEAD), _MIN_DECISIONS)
 
 
@@ -31,10 +31,12 @@ class BudgetExhausted(Exception):
 
 
 class SearchBudget:
-    """A number of `decisions`. Before each one `stop` is called, and ends the search if it returns True.
+    """The limit of a search for remedies: a number of scheduling `decisions`, and a `stop` callback.
 
     With None, the number follows from the size of the cluster, which `scale_to_cluster` reads. `failures` has
     the error of each search that has failed, by the name of the search.
+
+    `stop` is called before each decision, and ends the search if it returns True.
     """
 
     def __init__(self, decisions: int | None = DECISIONS, stop: Callable[[], bool] = lambda: False) -> None:
@@ -55,15 +57,14 @@ class SearchBudget:
     def scale_to_cluster(self, state: State) -> None:
         """Take the number of decisions for a cluster of this size, unless one was given."""
         if self._left is None:
-            self._left = decisions_for(len(state.node_records) + len(state.pods))
+            self._left = decision_limit_for_size(len(state.node_records) + len(state.pods))
 
-    def check_stop(self) -> None:
-        """Raise `BudgetExhausted` if `stop` returns True. This uses no decision."""
+    def raise_if_stopped(self) -> None:
         if self._stop():
             raise BudgetExhausted
 
     def spend(self, decisions: int = 1) -> None:
-        """Use so many decisions. Raises CutOff if none is left."""
+        """Use so many decisions. Raises `BudgetExhausted` if none is left."""
         assert self._left is not None, "it does not know the size of the cluster"
         if self._left <= 0 or self._stop():
             raise BudgetExhausted

@@ -51,20 +51,22 @@ class SearchContext:
     imposed: Collection[tuple[str, str]] = ()
 
     @cached_property
-    def waiting(self) -> list[Pod]:
+    def waiting_pods(self) -> list[Pod]:
         """The waiting Pods of the entity, oldest first, without those that are being deleted."""
         return [pod for pod in self.state.pending_pods_of(self.entity) if pod.deletion is None]
 
     @cached_property
     def pods_to_place(self) -> list[Pod]:
-        """`waiting`, and the followers with which a leader is tried."""
-        return with_follower_placeholders(self.state, self.groups[0] if self.groups else None, self.waiting)
+        """The waiting Pods, and stand-ins for the followers that a leader Pod is tried with."""
+        return with_follower_placeholders(
+            self.state, self.groups[0] if self.groups else None, self.waiting_pods
+        )
 
     @cached_property
     def shortfall(self) -> RoomShortfall:
         root = self.groups[0] if self.groups else None
         needed = (
-            len(self.waiting)
+            len(self.waiting_pods)
             if root is None
             else count_missing_pods(self.state, self.state.forest.tree(root))
         )
@@ -90,11 +92,11 @@ class SearchContext:
         return found
 
     @cached_property
-    def claims(self) -> WaitingClaims:
-        return WaitingClaims(self.state, self.waiting)
+    def waiting_claims(self) -> WaitingClaims:
+        return WaitingClaims(self.state, self.waiting_pods)
 
     @cached_property
-    def leaves(self) -> list[str]:
+    def leaf_group_keys(self) -> list[str]:
         """The PodGroups of the entity by key, which may not exist."""
         return [] if self.entity.is_pod else self.state.leaf_group_keys(self.entity.kind, self.entity.key)
 
@@ -111,37 +113,38 @@ class SearchContext:
     @cached_property
     def shapes(self) -> list[PodShape]:
         """The distinct shapes of the waiting Pods, in order."""
-        return list(dict.fromkeys(pod.spec.shape for pod in self.waiting))
+        return list(dict.fromkeys(pod.spec.shape for pod in self.waiting_pods))
 
-    def is_own(self, pod: Pod) -> bool:
-        """Whether `pod` belongs to the waiting entity."""
+    def is_waiting_entity_member(self, pod: Pod) -> bool:
         return self.state.entity_name(pod) == self.entity.name
 
     @cached_property
     def _protected(self) -> ProtectedPods:
-        return ProtectedPods(self.state, self.waiting, self.workload_of)
+        return ProtectedPods(self.state, self.waiting_pods, self.workload_of)
 
     def may_delete(self, pod: Pod) -> bool:
         """Whether `pod` is of another job, not terminating, and not needed by this job or the cluster."""
-        return pod.deletion is None and not (self.is_own(pod) or self._protected.must_stay([pod]))
+        return pod.deletion is None and not (
+            self.is_waiting_entity_member(pod) or self._protected.must_keep_running([pod])
+        )
 
     def recreate_pods_edit(self, pods: Iterable[Pod], rewrite: Rewrite) -> RecreateObjects:
-        """The edit that deletes `pods` and creates them again, changed by `rewrite`."""
         return RecreateObjects(tuple(pod.key for pod in pods), (), rewrite)
 
-    def recreate_all_edit(self, rewrite: Rewrite) -> RecreateObjects | None:
+    def recreate_entity_edit(self, rewrite: Rewrite) -> RecreateObjects | None:
         """The edit that deletes the whole entity and creates it again, each part changed by `rewrite`.
 
         None if that would delete running Pods.
         """
         if any(
-            self.state.members_of(leaf).bound or self.state.members_of(leaf).foreign for leaf in self.leaves
+            self.state.members_of(leaf).bound or self.state.members_of(leaf).foreign
+            for leaf in self.leaf_group_keys
         ):
             return None
         pods = tuple(pod.key for pod in self.state.pending_pods_of(self.entity))
         return RecreateObjects(pods, tuple((group.kind, group.key) for group in self.groups), rewrite)
 
-    def copy_of(self, kind: str, key: str, name: str) -> Manifest:
+    def renamed_manifest_copy(self, kind: str, key: str, name: str) -> Manifest:
         """The manifest of a new object `name` that is like an existing one, without a node."""
         made = as_user_manifest(self.stored(kind, key))
         made["metadata"]["name"] = name
@@ -149,7 +152,7 @@ class SearchContext:
         return made
 
 
-def unchanged(manifest: Manifest) -> None:
+def leave_unchanged(manifest: Manifest) -> None:
     """The Rewrite for objects that are created again without a change."""
 
 
@@ -183,7 +186,7 @@ def with_target_pods(remedy: Remedy, pods: Sequence[Pod]) -> Remedy:
     )
 
 
-def subject_of(manifest: Mapping[str, Any]) -> str:
+def manifest_subject(manifest: Mapping[str, Any]) -> str:
     """`Kind/namespace/name` of a namespaced object."""
     metadata = manifest["metadata"]
     return f"{manifest['kind']}/{metadata['namespace']}/{metadata['name']}"
@@ -191,7 +194,9 @@ def subject_of(manifest: Mapping[str, Any]) -> str:
 
 def as_user_manifest(stored: Mapping[str, Any]) -> Manifest:
     """The manifest of an object as its user would write it, without the fields that the cluster has set."""
-    made: Manifest = deepcopy(dict(stored))
-    made["metadata"] = {name: value for name, value in made["metadata"].items() if name in _USER_METADATA}
-    made.pop("status", None)
-    return made
+    manifest: Manifest = deepcopy(dict(stored))
+    manifest["metadata"] = {
+        name: value for name, value in manifest["metadata"].items() if name in _USER_METADATA
+    }
+    manifest.pop("status", None)
+    return manifest

@@ -45,10 +45,10 @@ class RoomShortfall:
         ]
         self._room_by_domain = self._sum_by_domain(self._room)
         if topology_key is not None:
-            self._preferred = self._allowed & self._best_domain()
+            self._preferred = self._allowed & self._best_domain_mask()
         self.missing = max(needed - int(self._room[self._preferred].sum()), 1)
 
-    def room_on(self, node: str, freed: Mapping[str, int] = {}) -> int:
+    def count_fitting_on(self, node: str, freed: Mapping[str, int] = {}) -> int:
         """Count the Pods for which `node` has room, with `freed` more of its resources."""
         row = self._row[node]
         return count_pods_that_fit(
@@ -61,26 +61,26 @@ class RoomShortfall:
         missing = max(self._needed - self._room_by_domain[self._domains[row]], 0)
         return -(-missing // max(int(self._room_if_empty[row]), 1))
 
-    def add_freed(self, freed: dict[str, Counter[str]], pods: Iterable[Pod], times: int = 1) -> int:
+    def add_freed_resources(self, freed: dict[str, Counter[str]], pods: Iterable[Pod], times: int = 1) -> int:
         """Add what `pods` use to `freed`, which is by node. Returns for how many more Pods there is room."""
         more = 0
         for pod in pods:
             if pod.node in self._row and not pod.terminal:
                 there = freed.setdefault(node := str(pod.node), Counter())
-                before = self.room_on(node, there)
+                before = self.count_fitting_on(node, there)
                 for name, amount in ((PODS, 1), *pod.spec.shape.requests):
                     there[name] += times * int(amount)
-                more += (self.room_on(node, there) - before) * bool(self._allowed[self._row[node]])
+                more += (self.count_fitting_on(node, there) - before) * bool(self._allowed[self._row[node]])
         return more
 
-    def jobs_that_must_end(self, jobs: Sequence[Sequence[Pod]]) -> list[bool]:
+    def must_end_flags(self, jobs: Sequence[Sequence[Pod]]) -> list[bool]:
         """Return for each of `jobs` whether the room is too small if all jobs but that one end."""
         freed: dict[str, Counter[str]] = {}
         room = Counter(self._room_by_domain)
 
         def add_freed_room(pods: Sequence[Pod], times: int) -> None:
             for pod in pods:
-                if more := self.add_freed(freed, [pod], times):
+                if more := self.add_freed_resources(freed, [pod], times):
                     room[self._domains[self._row[str(pod.node)]]] += more
 
         for pods in jobs:
@@ -104,11 +104,11 @@ class RoomShortfall:
         enough = next((count for count, total in sums if total >= self.missing), 0)
         return ordered[: max(most, enough)], enough
 
-    def is_preferred(self, node: str) -> bool:
+    def is_in_best_domain(self, node: str) -> bool:
         """Whether the Pods may use `node`, and it is in the topology domain that is nearest to enough."""
         return bool(self._preferred[self._row[node]])
 
-    def nearest_nodes(self) -> Iterator[str]:
+    def nodes_nearest_to_fitting(self) -> Iterator[str]:
         """All nodes: first those that the Pods may use, and of these the nearest to room for one more Pod."""
         percent: AmountArray = np.zeros(len(self._names), dtype=np.int64)
         for name, asked in self._asked.items():
@@ -134,7 +134,7 @@ class RoomShortfall:
             sums[self._domains[row]] += int(room[row])
         return sums
 
-    def _best_domain(self) -> Mask:
+    def _best_domain_mask(self) -> Mask:
         """The nodes of the domain with the most room, among those that are large enough."""
         now, if_empty = self._room_by_domain, self._sum_by_domain(self._room_if_empty)
         domains = sorted(each for each in now if each is not None)

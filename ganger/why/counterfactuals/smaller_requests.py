@@ -21,7 +21,7 @@ from ganger.domain.kube.resources import (
     to_quantity,
 )
 from ganger.domain.state.objects import Pod
-from ganger.why.counterfactuals.search_context import SearchContext, unchanged, with_target_pods
+from ganger.why.counterfactuals.search_context import SearchContext, leave_unchanged, with_target_pods
 from ganger.why.counterfactuals.trials import Prover
 
 _MAX_SHAPES = 4
@@ -37,32 +37,32 @@ def search_lower_requests(context: SearchContext, prover: Prover) -> Iterator[Re
     None if it also helps to recreate the Pods without a change, which are then tried last.
     """
     for shape in context.shapes[:_MAX_SHAPES]:
-        pods = [pod for pod in context.waiting if pod.spec.shape == shape]
+        pods = [pod for pod in context.waiting_pods if pod.spec.shape == shape]
         specs = [context.stored("Pod", pod.key)["spec"] for pod in pods]
         for resource, _ in shape.requests:
             distinct = {tuple(_requests_by_container(spec, resource).items()): spec for spec in specs}
             largest = max((amount for requests in distinct for _, amount in requests), default=0)
             lower = partial(_lower_request_remedy, context, pods, list(distinct.values()), resource, largest)
-            ceilings = _smaller_amounts(context, resource, largest)
-            found = prover.find_smallest(len(ceilings), partial(lower, ceilings))
+            ceilings = _candidate_lower_requests(context, resource, largest)
+            found = prover.find_smallest_number(len(ceilings), partial(lower, ceilings))
             if found is not None:
-                if not prover.starts_with((context.recreate_pods_edit(pods, unchanged),)):
+                if not prover.job_starts_after((context.recreate_pods_edit(pods, leave_unchanged),)):
                     yield found[1]
                 return
 
 
-def _smaller_amounts(context: SearchContext, resource: str, asked: int) -> Sequence[int]:
+def _candidate_lower_requests(context: SearchContext, resource: str, request: int) -> Sequence[int]:
     """Return the smaller requests that a user would choose, the largest first.
 
     A large request gets whole cores or GiB. Devices come as all of a node, or in powers of two.
     """
     if resource in _STEPS or resource.startswith("hugepages-"):
-        step = _rounding_step(resource, asked)
-        return range((asked - 1) // step * step, 0, -step)
+        step = _rounding_step(resource, request)
+        return range((request - 1) // step * step, 0, -step)
     nodes = context.state.nodes
     whole = {int(nodes.facts(name).allocatable.get(resource, 0)) for name in nodes.names()}
-    usual = {*whole, *(2**power for power in range(asked.bit_length()))}
-    return sorted((each for each in usual if 0 < each < asked), reverse=True)
+    usual = {*whole, *(2**power for power in range(request.bit_length()))}
+    return sorted((each for each in usual if 0 < each < request), reverse=True)
 
 
 def _rounding_step(resource: str, asked: int) -> int:
@@ -94,7 +94,9 @@ def _lower_request_remedy(
 ) -> Remedy:
     """The change that lowers the `largest` request in `specs` to one of `ceilings`, counted from 1."""
     ceiling = ceilings[rank - 1]
-    changes = dict.fromkeys(change for spec in specs for change in _describe_changes(spec, resource, ceiling))
+    changes = dict.fromkeys(
+        change for spec in specs for change in _describe_lowered_requests(spec, resource, ceiling)
+    )
     remedy = Remedy(
         kind="lowerRequest",
         phrase=(f"lower the request for {resource} {' and '.join(changes)} in",),
@@ -107,8 +109,8 @@ def _lower_request_remedy(
     return with_target_pods(remedy, pods)
 
 
-def _describe_changes(spec: Manifest, resource: str, ceiling: int) -> Iterator[str]:
-    """`of container main from 8 to 6`, for each request that changes. An only container is not named."""
+def _describe_lowered_requests(spec: Manifest, resource: str, ceiling: int) -> Iterator[str]:
+    """Yield `of container main from 8 to 6` for each lowered request. An only container is not named."""
     _cap_pod_requests(capped := deepcopy(spec), resource, ceiling)
     after = _requests_by_container(capped, resource)
     is_plain = len(list(containers_of(spec))) == 1 and not _requested_amount(spec, resource)
@@ -122,15 +124,16 @@ def _cap_pod_requests(spec: Manifest, resource: str, ceiling: int) -> None:
     if _requested_amount(spec, resource):
         _cap_request(spec, resource, ceiling)
         # The containers together must not request more than the Pod itself (KEP-2837).
-        if _capped_total(spec, resource, ceiling) > ceiling:
+        if _total_request_if_capped(spec, resource, ceiling) > ceiling:
             lower = range(0, ceiling, _rounding_step(resource, ceiling))
-            ceiling = lower[bisect_right(lower, ceiling, key=partial(_capped_total, spec, resource)) - 1]
+            ceiling = lower[
+                bisect_right(lower, ceiling, key=partial(_total_request_if_capped, spec, resource)) - 1
+            ]
     for container in containers_of(spec):
         _cap_request(container, resource, ceiling)
 
 
-def _capped_total(spec: Manifest, resource: str, ceiling: int) -> int:
-    """Return the total request of the containers if none requests more than `ceiling`."""
+def _total_request_if_capped(spec: Manifest, resource: str, ceiling: int) -> int:
     capped = deepcopy({**spec, "resources": None, "overhead": None})
     _cap_pod_requests(capped, resource, ceiling)
     return effective_requests(capped).get(resource, 0)

@@ -24,7 +24,7 @@ _FEW_ITEMS: Final = 4
 
 
 class TrialResult(NamedTuple):
-    """Whether the object has `started`, and the Pods that it has `evicted` for that."""
+    """The result of a trial on a copy of the cluster: whether the object started, and the evicted Pods."""
 
     started: bool
     evicted: tuple[str, ...] = ()
@@ -33,13 +33,13 @@ class TrialResult(NamedTuple):
 class TrialFork(Protocol):
     """Makes edits on a fork and lets it run. Refused edits start nothing.
 
-    Raises CutOff when the search must end.
+    Raises `BudgetExhausted` when the search must end.
     """
 
     def __call__(self, edits: Sequence[Edit]) -> TrialResult: ...
 
 
-def smallest_sufficient(most: int, is_enough: Callable[[int], bool], guess: int = 0) -> int | None:
+def smallest_sufficient_number(most: int, is_enough: Callable[[int], bool], guess: int = 0) -> int | None:
     """Return the smallest number from 1 to `most` that is enough. A right `guess` takes two calls."""
     low, high = 1, most + 1  # below `low` no number is enough; from `high` on, all are
     for number in (guess, guess - 1, most):
@@ -59,7 +59,7 @@ def minimal_subset(
 
     Earlier items are preferred. The first `guess` items are likely to be enough.
     """
-    count = smallest_sufficient(len(items), lambda count: is_enough(tuple(items[:count])), guess)
+    count = smallest_sufficient_number(len(items), lambda count: is_enough(tuple(items[:count])), guess)
     subset = tuple(items[: count or 0])
     parts, needed = [subset[:-1]], surely_needed(subset)  # the items before the last were not enough
     while parts:
@@ -93,23 +93,23 @@ class Prover:
             self.not_helpful.append(candidate)
         return proved
 
-    def starts_with(self, edits: Sequence[Edit]) -> bool:
+    def job_starts_after(self, edits: Sequence[Edit]) -> bool:
         """Whether `edits` alone are enough, so that further changes are not needed."""
         return self._run_trial(edits).started
 
-    def find_smallest(
+    def find_smallest_number(
         self, most: int, make: Callable[[int], Remedy], *, guess: int = 0
     ) -> tuple[int, Remedy] | None:
         """The smallest number from 1 to `most` for which the change `make(number)` helps, or None."""
         proved = cache(lambda number: self._test_candidate(make(number)))
-        number = smallest_sufficient(most, lambda number: proved(number) is not None, guess)
+        number = smallest_sufficient_number(most, lambda number: proved(number) is not None, guess)
         if number is not None and (best := proved(number)) is not None:
             return number, best
         if most:
             self.not_helpful.append(make(most))
         return None
 
-    def find_fewest(
+    def find_fewest_items(
         self,
         items: Sequence[T],
         make: Callable[[Sequence[T]], Remedy],

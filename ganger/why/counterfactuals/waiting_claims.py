@@ -38,11 +38,11 @@ class WaitingClaims:
         facts = self._state.nodes.facts(node)
         return any(
             not any(cycle.filter(demand, facts).reasons for cycle, demand in of_pod)
-            for of_pod in self._demands
+            for of_pod in self._prefilter_results_by_pod
         )
 
     @cached_property
-    def _demands(self) -> list[_Demands]:
+    def _prefilter_results_by_pod(self) -> list[_Demands]:
         devices = self._state.devices.copy()
         devices.usage, devices.taint_rules = DeviceUsage(), {}
         unused = ClaimCluster(self._state.volumes, devices)
@@ -51,17 +51,16 @@ class WaitingClaims:
             VolumeZone().begin_cycle(unused),
             DynamicResources().begin_cycle(unused),
         )
-        return list(dict.fromkeys(_demands_of(pod, cycles) for pod in self._claimants))[:_MAX_DEMANDS]
+        return list(dict.fromkeys(_prefilter_results(pod, cycles) for pod in self._claimants))[:_MAX_DEMANDS]
 
     def are_used_by(self, pods: Sequence[Pod]) -> bool:
         """Return True if `pods` use devices or a ReadWriteOncePod claim that waiting Pods may need."""
         used = {key for pod in pods if pod.spec.volumes for key in pod.spec.volumes.claim_keys(pod.key)}
         devices = (device for pod in pods for device in self._devices_of(pod))
-        return not used.isdisjoint(self._single_pod_claims) or (self.any_devices and any(devices))
+        return not used.isdisjoint(self._read_write_once_pod_keys) or (self.any_devices and any(devices))
 
     @cached_property
-    def _single_pod_claims(self) -> set[str]:
-        """The keys of the ReadWriteOncePod claims of the waiting Pods."""
+    def _read_write_once_pod_keys(self) -> set[str]:
         claims = self._state.volumes.claims
         keys = (key for pod in self._claimants if pod.volumes for key in pod.volumes.claim_keys(pod.key))
         return {key for key in keys if key in claims and claims[key].is_read_write_once_pod}
@@ -69,10 +68,10 @@ class WaitingClaims:
     def _devices_of(self, pod: Pod) -> Iterator[DeviceId]:
         claimant = self._state.claimant_of(pod)
         for consumer in filter(None, (claimant, claimant.group)):
-            yield from self._devices_by_uid.get(consumer.uid, ())
+            yield from self._devices_by_consumer_uid.get(consumer.uid, ())
 
     @cached_property
-    def _devices_by_uid(self) -> dict[str, list[DeviceId]]:
+    def _devices_by_consumer_uid(self) -> dict[str, list[DeviceId]]:
         held: dict[str, list[DeviceId]] = {}
         for claim in self._state.devices.claims.values():
             for consumer in claim.reserved_for:
@@ -80,7 +79,7 @@ class WaitingClaims:
         return held
 
 
-def _demands_of(pod: Claimant, cycles: Sequence[ClaimCycle[Any]]) -> _Demands:
+def _prefilter_results(pod: Claimant, cycles: Sequence[ClaimCycle[Any]]) -> _Demands:
     """Return the Pod's PreFilter result for each cycle; empty if it is refused for all nodes alike."""
     try:
         return tuple((cycle, demand) for cycle in cycles if (demand := cycle.pre_filter(pod)) is not None)

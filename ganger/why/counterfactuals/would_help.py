@@ -11,12 +11,12 @@ from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.why.counterfactuals.cordons import (
-    search_near_nodes,
     search_node_repairs,
+    search_repair_and_uncordon,
     search_tolerations,
     search_uncordon,
 )
-from ganger.why.counterfactuals.deletions import search_ending_jobs, search_job_deletions
+from ganger.why.counterfactuals.deletions import search_job_deletions, search_jobs_to_wait_for
 from ganger.why.counterfactuals.gates import search_missing_pods, ungating_remedies
 from ganger.why.counterfactuals.higher_priority import search_higher_priority
 from ganger.why.counterfactuals.homogeneity import search_mismatch_fixes
@@ -25,9 +25,9 @@ from ganger.why.counterfactuals.looser_claims import (
     search_looser_claims,
     search_taint_rule_deletions,
 )
-from ganger.why.counterfactuals.looser_rules import search_dropped_rule, search_selector_fix
+from ganger.why.counterfactuals.looser_rules import search_constraint_to_drop, search_selector_fix
 from ganger.why.counterfactuals.lower_minimum import search_lower_minimum
-from ganger.why.counterfactuals.member_order import search_lean_siblings, search_member_order
+from ganger.why.counterfactuals.member_order import search_member_reordering, search_siblings_lean_setting
 from ganger.why.counterfactuals.more_nodes import search_more_nodes
 from ganger.why.counterfactuals.node_labels import search_node_labels
 from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
@@ -53,28 +53,28 @@ _CHEAP_SEARCHES: tuple[Finder, ...] = (
 _COSTLY_SEARCHES: tuple[Finder, ...] = (
     search_more_nodes,
     search_lower_minimum,
-    search_lean_siblings,
+    search_siblings_lean_setting,
     search_job_deletions,
 )
 """Changes that cost more, in the same order."""
 
 _RECREATING: tuple[Finder, ...] = (
-    search_member_order,
+    search_member_reordering,
     search_lower_requests,
     search_fewer_devices,
-    search_dropped_rule,
+    search_constraint_to_drop,
     search_looser_claims,
     search_higher_priority,
 )
 """Changes for which the object is created again."""
 
 _NAMES: dict[Finder, str] = {
-    search_ending_jobs: "jobs to wait for",
+    search_jobs_to_wait_for: "jobs to wait for",
     search_more_nodes: "more nodes",
     search_lower_minimum: "fewer Pods",
     search_job_deletions: "deleting other jobs",
     search_lower_requests: "smaller requests",
-    search_dropped_rule: "fewer constraints",
+    search_constraint_to_drop: "fewer constraints",
     search_higher_priority: "a higher priority",
 }
 """The changes that an answer names if the search has ended before them. They can apply to any job."""
@@ -82,7 +82,7 @@ _NAMES: dict[Finder, str] = {
 SINGLE_CHANGES: tuple[Finder, ...] = (
     search_selector_fix,
     *_CHEAP_SEARCHES,
-    search_near_nodes,
+    search_repair_and_uncordon,
     *_COSTLY_SEARCHES,
     *_RECREATING,
 )
@@ -93,7 +93,7 @@ REPAIRS: tuple[Finder, ...] = (
     search_lower_minimum,
     search_lower_requests,
     search_fewer_devices,
-    search_dropped_rule,
+    search_constraint_to_drop,
     search_looser_claims,
 )
 """Changes that can turn a job that never fits into a job that only waits."""
@@ -124,7 +124,7 @@ class HelpfulChanges(NamedTuple):
     not_tried: tuple[str, ...] = ()
 
     @property
-    def cut_off(self) -> bool:
+    def is_incomplete(self) -> bool:
         return bool(self.not_tried)
 
 
@@ -138,7 +138,7 @@ def find_helpful_changes(
     changes: list[Remedy] = []
     left = {find: name for find, name in _NAMES.items() if find in (only or SINGLE_CHANGES)}
     try:
-        for proved in _search_changes(context, fork, budget, left, only):
+        for proved in _run_searches_in_order(context, fork, budget, left, only):
             changes.append(proved)
             if len(changes) == MAX_CHANGES:
                 break
@@ -155,19 +155,19 @@ def waiting_entity(state: State, kind: str, key: str) -> Entity | None:
     return None if pod is None or pod.deletion is not None else state.entity_of(pod)
 
 
-def _search_changes(
+def _run_searches_in_order(
     context: SearchContext,
     fork: TrialFork,
     budget: SearchBudget,
     left: dict[Finder, str],
     only: Sequence[Finder],
 ) -> Iterator[Remedy]:
-    """Changes that start the entity. Each finder that has finished is removed from `left`.
+    """Yield changes that start the waiting object. Each finished search is removed from `left`.
 
     If no small change is enough, several small ones together come before the large ones. If nothing is
     enough, pairs are tried.
     """
-    if not context.waiting or fork(()).started:
+    if not context.waiting_pods or fork(()).started:
         return
     if context.entity.gate is not None:
         yield from () if only else _search_ungating(context, fork)
@@ -179,17 +179,17 @@ def _search_changes(
             return
         prover = Prover(fork)
         with budget.catching_errors(_NAMES.get(find, "a small change")):
-            for proved in () if kinds and find is search_near_nodes else find(context, prover):
+            for proved in () if kinds and find is search_repair_and_uncordon else find(context, prover):
                 kinds.add(proved.kind)
                 yield proved
         left.pop(find, None)
-        if find is not search_near_nodes:
+        if find is not search_repair_and_uncordon:
             not_helpful += [(find, candidate) for candidate in prover.not_helpful]
     if not (kinds or only):
-        yield from _search_pairs(context, fork, not_helpful)
+        yield from _search_pairs_of_changes(context, fork, not_helpful)
 
 
-def _search_pairs(
+def _search_pairs_of_changes(
     context: SearchContext, fork: TrialFork, not_helpful: list[tuple[Finder, Remedy]]
 ) -> Iterator[Remedy]:
     """Pairs of changes that only help together, as small as possible.
@@ -212,7 +212,7 @@ def _search_pairs(
 
 
 def _search_ungating(context: SearchContext, fork: TrialFork) -> Iterator[Remedy]:
-    """Changes that make a gated entity ready, and start it."""
+    """Yield changes that remove what gates the Pod or group, so that it starts."""
     prover = Prover(fork)
     candidates = ungating_remedies(context)
     released = [proved for each in candidates if (proved := prover.prove(each)) is not None]

@@ -20,7 +20,7 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.times.moments import Moment
-from ganger.why.disagreements.plain_manifests import Manifest
+from ganger.why.disagreements.minimal_manifests import Manifest
 from ganger.why.disagreements.smallest_example import smallest_example
 from ganger.why.trial.dry_run_scheduler import DryRunScheduler
 from ganger.why.trial.trial import Trial
@@ -80,7 +80,7 @@ def find_disagreements(
     last = cluster.position if until is None else until.position
     items: list[SchedulerDisagreement] = []
     explained = 0
-    for advice in _differing_advice(cluster, first, last):
+    for advice in _advice_unlike_scheduler(cluster, first, last):
         if entity not in (None, advice.entity) or (since is not None and advice.at < since.now):
             continue
         if len(items) == limit:
@@ -92,10 +92,13 @@ def find_disagreements(
     return DisagreementList(items=tuple(items), explained=explained, more=False)
 
 
-def _differing_advice(cluster: Cluster, first: int, last: int) -> Iterator[Advised]:
-    """The advice that differs between two positions, newest first. Without a recorder, it is made now."""
+def _advice_unlike_scheduler(cluster: Cluster, first: int, last: int) -> Iterator[Advised]:
+    """Yield ganger's decisions that differ from the scheduler's between two positions, newest first.
+
+    If no recorder has logged them, they are computed now.
+    """
     found: Iterable[Advised]
-    if _is_recorded(cluster):
+    if _was_written_by_recorder(cluster):
         logged = cluster.log.history(DIFFERING_ADVICE, after=first, newest_first=True)
         found = chain(map(decode_advice, logged), _advice_surviving_prune(cluster, first))
     else:
@@ -118,8 +121,8 @@ def _advice_surviving_prune(cluster: Cluster, first: int) -> Iterator[Advised]:
         yield from (advice for advice in again if advice is not None and advice.agreement == DIFFERS)
 
 
-def _is_recorded(cluster: Cluster) -> bool:
-    """Whether a recorder wrote the log. Files with watch events do not say which cluster they are of."""
+def _was_written_by_recorder(cluster: Cluster) -> bool:
+    """Return True for a log of `ganger record`. Files with watch events do not name their cluster."""
     observed = cluster.state.observed
     if observed is not None and observed.source == "watch" and observed.cluster:
         return True
@@ -137,9 +140,11 @@ def _compute_advice(cluster: Cluster) -> Iterator[Advised]:
 
 
 def _confirmed_disagreement(cluster: Cluster, advice: Advised) -> SchedulerDisagreement | None:
-    """The disagreement in `advice`; None if the moments around it explain the difference."""
+    """Return the disagreement with the scheduler; None if states just before or after explain it."""
     state = cluster.state_at(advice.snapshot)
-    words = (_confirm_refusal if advice.binding is None else _confirm_binding)(cluster, state, advice)
+    words = (_confirm_disputed_refusal if advice.binding is None else _confirm_disputed_binding)(
+        cluster, state, advice
+    )
     if words is None:
         return None
     manifests, note = smallest_example(cluster, state, advice)
@@ -156,7 +161,7 @@ def _confirmed_disagreement(cluster: Cluster, advice: Advised) -> SchedulerDisag
     )
 
 
-def _confirm_refusal(cluster: Cluster, state: State, advice: Advised) -> tuple[str, str] | None:
+def _confirm_disputed_refusal(cluster: Cluster, state: State, advice: Advised) -> tuple[str, str] | None:
     """Return the scheduler and its message, or None if the difference has an explanation.
 
     It has one if ganger also refuses on a State that the scheduler may have seen, or if a later verdict of
@@ -179,7 +184,7 @@ def _confirm_refusal(cluster: Cluster, state: State, advice: Advised) -> tuple[s
     return refusal.words.scheduler, refusal.words.message
 
 
-def _confirm_binding(cluster: Cluster, state: State, advice: Advised) -> tuple[str, str] | None:
+def _confirm_disputed_binding(cluster: Cluster, state: State, advice: Advised) -> tuple[str, str] | None:
     """Return the scheduler and what it did; None if the Pod fits there a second earlier or later.
 
     A node can change while a binding is on its way, and bindings arrive in another order than they were
@@ -190,7 +195,7 @@ def _confirm_binding(cluster: Cluster, state: State, advice: Advised) -> tuple[s
     for at in (advice.at - SECOND, advice.at + SECOND):
         other = _state_at_time(cluster, at)
         if (same := other.pods.get(pod.key)) is not None:
-            other = Trial(cluster, other, 0).assume([PodDeleted(key=same.key, uid=same.uid)]).state
+            other = Trial(cluster, other, 0).apply_events([PodDeleted(key=same.key, uid=same.uid)]).state
         if node in other.node_records and advice_if_binding_is_unfit(other, pod, node, at) is None:
             return None
     return pod.spec.scheduler, f"bound it to {node}"

@@ -24,15 +24,15 @@ from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.state.objects import Pod, PodStage
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.why.disagreements.plain_manifests import (
+from ganger.why.disagreements.minimal_manifests import (
     Manifest,
     device_manifests,
-    plain_group,
-    plain_node,
-    plain_object,
-    plain_pod,
+    kind_and_metadata_of,
+    minimal_group_manifest,
+    minimal_node_manifest,
+    minimal_pod_manifest,
     volume_manifests,
-    with_claims,
+    with_claim_references,
 )
 from ganger.worker.batch import Batch
 from ganger.worker.cluster import Cluster
@@ -43,9 +43,9 @@ MAX_ADMISSIONS: Final = 10_000
 
 
 def smallest_example(cluster: Cluster, state: State, advice: Advised) -> tuple[tuple[Manifest, ...], str]:
-    """Manifests that give `advice` again in an empty cluster, and a note if they are missing or too many.
+    """Return manifests that reproduce ganger's decision in an empty cluster, and a note on any flaw.
 
-    `state` is that of its snapshot.
+    The note explains why they are missing or too many. `state` is that of the advice's snapshot.
     """
     example = _Example(cluster, state, advice)
     try:
@@ -53,7 +53,7 @@ def smallest_example(cluster: Cluster, state: State, advice: Advised) -> tuple[t
             return (), "no manifests: the difference depends on what manifests cannot say, such as a deletion"
     except Refused as error:
         return (), f"no manifests: ganger does not admit the objects: {error}"
-    needed = _minimize_names(
+    needed = _drop_unneeded_names(
         example.optional, lambda kept: not example.is_over_budget and example.reproduces(kept)
     )
     return tuple(
@@ -61,7 +61,7 @@ def smallest_example(cluster: Cluster, state: State, advice: Advised) -> tuple[t
     ), "fewer manifests may show it, too" if example.is_over_budget else ""
 
 
-def _minimize_names(names: Sequence[str], enough: Callable[[Sequence[str]], bool]) -> Sequence[str]:
+def _drop_unneeded_names(names: Sequence[str], enough: Callable[[Sequence[str]], bool]) -> Sequence[str]:
     """`names` without all that need not stay: large parts are tried first, single names last."""
     size = len(names)
     while size:
@@ -73,7 +73,7 @@ def _minimize_names(names: Sequence[str], enough: Callable[[Sequence[str]], bool
 
 
 class _Example:
-    """The objects around `advice`. `optional` names those that may go: Pods for a binding, else nodes."""
+    """The objects that reproduce a disagreement. `optional` may go: Pods for a binding, else nodes."""
 
     def __init__(self, cluster: Cluster, state: State, advice: Advised) -> None:
         self._cluster, self._state, self._advice = cluster, state, advice
@@ -84,7 +84,7 @@ class _Example:
         self._groups = [group for found in advice.groups if (group := state.group_of(found.group))]
         self._leaves = {group.key for group in self._groups}
         bound = [pod for pod in state.pods.values() if state.stage_of(pod) is PodStage.BOUND]
-        self._needed = _pods_counted_by_rules(state, self._waiting, bound)
+        self._needed = _affinity_or_spread_pod_keys(state, self._waiting, bound)
         self._needed.update(pod.key for pod in bound if pod.group in self._leaves)
         self._bound = [pod for pod in bound if pod.node in self._chosen or pod.key in self._needed]
         others = {pod.key for pod in self._bound} - self._needed
@@ -123,23 +123,27 @@ class _Example:
         read = self._cluster.manifests_at(
             [each.manifest for each in [*namespaces, *nodes, *self._groups, *pods]]
         )
-        plain = [plain_pod(read[pod.manifest], pod, in_group=pod.group in self._leaves) for pod in pods]
+        plain = [
+            minimal_pod_manifest(read[pod.manifest], pod, in_group=pod.group in self._leaves) for pod in pods
+        ]
         if self._advice.binding is None and state.has_claims(self._waiting):
             plain = [
                 *volume_manifests(state, pods, usable),
                 *device_manifests(state, self._waiting, usable),
-                *(with_claims(state, pod, manifest) for pod, manifest in zip(pods, plain, strict=True)),
+                *(
+                    with_claim_references(state, pod, manifest)
+                    for pod, manifest in zip(pods, plain, strict=True)
+                ),
             ]
         return [
-            *(plain_object(read[each.manifest]) for each in namespaces),
-            *(plain_node(read[node.manifest], cordoned=node.key not in usable) for node in nodes),
-            *(plain_group(read[group.manifest], group) for group in self._groups),
+            *(kind_and_metadata_of(read[each.manifest]) for each in namespaces),
+            *(minimal_node_manifest(read[node.manifest], cordoned=node.key not in usable) for node in nodes),
+            *(minimal_group_manifest(read[group.manifest], group) for group in self._groups),
             *plain,
         ]
 
 
-def _pods_counted_by_rules(state: State, waiting: Sequence[Pod], bound: Sequence[Pod]) -> set[str]:
-    """The keys of those of `bound` that affinity or spread rules count for one of `waiting`."""
+def _affinity_or_spread_pod_keys(state: State, waiting: Sequence[Pod], bound: Sequence[Pod]) -> set[str]:
     usage = state.nodes.usage_for_cycle(state.profile_for(waiting))
     shapes = {shape for _, shape in pods_with_shapes(state, waiting)}
     rules = [counts for shape in shapes if (counts := relevant_topology_counts(usage, shape)) is not None]

@@ -76,8 +76,7 @@ class RefusedShape(NamedTuple):
 
 
 class Analysis(msgspec.Struct, frozen=True, kw_only=True):
-    """`summary` is the scheduler's message, `note` one sentence about the present state. `awaited` says which
-    victims have not ended yet.
+    """The scheduler's view of one object: its queue state, its last attempt, and why it was refused.
 
     Queue: `entity` is what waits for the object, such as its group, with the queue state `lane`. It was tried
     `attempts` times. `next_try` is the earliest time of the next attempt, None if it needs an event;
@@ -94,6 +93,9 @@ class Analysis(msgspec.Struct, frozen=True, kw_only=True):
     Details need the attempt to be repeated. `not_repeated` says that other rules made it, `plugin_error` that
     a plugin of another package cannot be used. `looks` is there from level 2 on. `evicted` says which entity
     preempted the object. `capacity` is that of a node.
+
+    `summary` is the scheduler's message, `note` one sentence about the present state. `awaited` names the
+    victims that have not ended yet.
     """
 
     object: ObjectRef

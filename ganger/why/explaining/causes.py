@@ -16,7 +16,7 @@ from ganger.domain.state.group_forest import ParentChain, Tree
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.state import State
 from ganger.why.explaining.analysis import RootCause
-from ganger.why.explaining.misfits.closed_nodes import closed_domains_of, closed_node_clauses
+from ganger.why.explaining.misfits.closed_nodes import closed_domains_for_group, closed_node_clauses
 from ganger.why.explaining.misfits.nearly_suitable import (
     first_waiting_pod,
     near_node_clauses,
@@ -24,9 +24,9 @@ from ganger.why.explaining.misfits.nearly_suitable import (
 )
 from ganger.why.explaining.misfits.why_none_fits import (
     WhyNoneFits,
-    explain_misfit,
+    explain_why_none_fits,
     lacking_resource_of,
-    near_node_subjects,
+    near_node_and_pod_subjects,
 )
 from ganger.why.explaining.question import Question
 from ganger.why.explaining.recorded_attempt import (
@@ -34,7 +34,7 @@ from ganger.why.explaining.recorded_attempt import (
     extra_members_do_not_fit,
     names_without_namespace,
 )
-from ganger.why.explaining.topology_domains import best_domain, kind_of_domain, summarize_domains
+from ganger.why.explaining.topology_domains import domain_closest_to_fitting, domain_noun, summarize_domains
 
 _CLAIM_CAUSES = (CauseKind.VOLUMES, CauseKind.RESOURCE_CLAIMS)
 
@@ -102,14 +102,16 @@ def cause_of_refusal(state: State, findings: FindingsByGroup, group: Group, now:
     return _build_root_cause(
         state,
         findings,
-        _path_to_waiting_group(findings, last) if has_enough else _extend_to_refusal(findings, [last]),
+        _path_to_waiting_group(findings, last)
+        if has_enough
+        else _extend_path_to_refused_child(findings, [last]),
         now,
     )
 
 
-def _extend_to_refusal(found: FindingsByGroup, path: list[GroupFinding]) -> list[GroupFinding]:
+def _extend_path_to_refused_child(findings: FindingsByGroup, path: list[GroupFinding]) -> list[GroupFinding]:
     """Extend `path`, which ends with a refused group, to the group that caused the refusal."""
-    while (below := _decisive_child(found, path[-1])) is not None:
+    while (below := _last_refused_child(findings, path[-1])) is not None:
         path = [*path, below]
     return path
 
@@ -121,9 +123,11 @@ def _path_to_waiting_group(findings: FindingsByGroup, root: GroupFinding) -> lis
     beyond its minimum, else a group that lacks Pods.
     """
     refused = [
-        _extend_to_refusal(findings, [*reversed(findings.ancestors(each)), each])
+        _extend_path_to_refused_child(findings, [*reversed(findings.ancestors(each)), each])
         for each in findings.groups.values()
-        if each is not root and findings.refused_with(each) is None and _has_minimum(findings, each.parent)
+        if each is not root
+        and findings.refusing_ancestor(each) is None
+        and _group_has_minimum(findings, each.parent)
     ]
     tried = [path for path in refused if path[-1].group in findings.shapes]
     late = next(filter(extra_members_do_not_fit, findings.groups.values()), None)
@@ -132,18 +136,20 @@ def _path_to_waiting_group(findings: FindingsByGroup, root: GroupFinding) -> lis
     return (tried or refused or [[root]])[-1]
 
 
-def _has_minimum(found: FindingsByGroup, group: str | None) -> bool:
-    above = found.groups[str(group)]
+def _group_has_minimum(findings: FindingsByGroup, group: str | None) -> bool:
+    above = findings.groups[str(group)]
     return above.scheduled >= above.minimum
 
 
-def _decisive_child(found: FindingsByGroup, above: GroupFinding) -> GroupFinding | None:
+def _last_refused_child(findings: FindingsByGroup, above: GroupFinding) -> GroupFinding | None:
     """The last child of a refused group that was refused by itself. After it, the minimum could not be
     reached."""
     own = [
         each
-        for each in found.groups.values()
-        if each.parent == above.group and each.status == "Unschedulable" and found.refused_with(each) is None
+        for each in findings.groups.values()
+        if each.parent == above.group
+        and each.status == "Unschedulable"
+        and findings.refusing_ancestor(each) is None
     ]
     return own[-1] if own else None
 
@@ -154,7 +160,7 @@ def _build_root_cause(
     last = path[-1]
     shapes = findings.shapes.get(last.group, ())
     pinned = next((each for each in reversed(path) if each.topology_key is not None), None)
-    best = None if pinned is None else best_domain(pinned)
+    best = None if pinned is None else domain_closest_to_fitting(pinned)
     late = last.untried if extra_members_do_not_fit(last) else ()
     pods = late if not shapes else shapes[0].pods
     domain, misfit = (
@@ -163,7 +169,7 @@ def _build_root_cause(
     )
     if last.placements and best is not None:
         domain = best.domain
-        text = summarize_domains(last, where=_domain_clause(path[:-1]))
+        text = summarize_domains(last, where=_last_tried_domain_clause(path[:-1]))
         said = (
             text,
             *_pinned_domain_clauses(state, last),
@@ -173,8 +179,8 @@ def _build_root_cause(
     first, *more = misfit.clauses
     more += _affinity_clauses(state, pinned)
     if pinned is not None and pinned.placements and not misfit.on_nodes:
-        more += _closed_node_clauses(state, pinned, shapes, now)
-    if not last.placements and (where := _domain_clause(path)):
+        more += _tainted_or_cordoned_clauses(state, pinned, shapes, now)
+    if not last.placements and (where := _last_tried_domain_clause(path)):
         first = (*first, f",{where}")
     return RootCause(
         kind=misfit.kind,
@@ -196,10 +202,10 @@ def _affinity_clauses(state: State, pinned: GroupFinding | None) -> list[Phrase]
         return []
     if (key := affinity_topology_key(state, group)) is None or key != pinned.topology_key:
         return []
-    return [(f"the required Pod affinity among its members keeps them in one {kind_of_domain(key)}",)]
+    return [(f"the required Pod affinity among its members keeps them in one {domain_noun(key)}",)]
 
 
-def _closed_node_clauses(
+def _tainted_or_cordoned_clauses(
     state: State, pinned: GroupFinding, shapes: Sequence[ShapeFinding], now: int
 ) -> list[Phrase]:
     """Describe the tainted or cordoned nodes that exclude the group from a domain that was tried."""
@@ -207,16 +213,16 @@ def _closed_node_clauses(
     if group is None or pod is None:
         return []
     tried = {each.domain for each in pinned.placements}
-    found = [each for each in closed_domains_of(state, group, pod, now) if each.name in tried]
+    found = [each for each in closed_domains_for_group(state, group, pod, now) if each.name in tried]
     return closed_node_clauses(found[0], pinned.topology_key, pod.spec.shape.tolerations) if found else []
 
 
-def _domain_clause(path: Sequence[GroupFinding]) -> str:
+def _last_tried_domain_clause(path: Sequence[GroupFinding]) -> str:
     """The domain in which the groups of `path` were last tried, as ` in rack r1`; empty if there is none."""
     pinned = next((each for each in reversed(path) if each.topology_key is not None), None)
     if pinned is None or pinned.domain is None:
         return ""
-    return f" in {kind_of_domain(str(pinned.topology_key))} {pinned.domain}"
+    return f" in {domain_noun(str(pinned.topology_key))} {pinned.domain}"
 
 
 def _pinned_domain_clauses(state: State, last: GroupFinding) -> tuple[str, ...]:
@@ -240,10 +246,11 @@ def _explain_group_misfit(
     if not shapes:
         unlabelled = last.topology_key is not None and last.domain is None and last.refused_with is None
         return WhyNoneFits(
-            CauseKind.TOPOLOGY if unlabelled else CauseKind.MINIMUM, _explain_untried(state, last)
+            CauseKind.TOPOLOGY if unlabelled else CauseKind.MINIMUM,
+            _explain_refusal_without_misfit(state, last),
         )
     shape = shapes[-1] if last.text == NEEDED_MEMBER else shapes[0]
-    misfit = explain_misfit(state, shape, now, max(last.minimum - last.scheduled, 1))
+    misfit = explain_why_none_fits(state, shape, now, max(last.minimum - last.scheduled, 1))
     is_about_room = alone and misfit.kind in (CauseKind.RESOURCES, *_CLAIM_CAUSES)
     if is_about_room and (needed := _explain_room_shortage(state, last, shape, now)) is not None:
         return needed
@@ -270,29 +277,29 @@ def _explain_room_shortage(
         return None
     if nodes.scarcest_resource not in {lacking_resource_of(shape, reason) for reason in shape.nodes}:
         return None
-    places = nodes.pods_per_node[nodes.allowed].tolist()
+    places = nodes.fitting_pods_per_node[nodes.allowed].tolist()
     if max(places, default=0) != 1 or sum(places) != last.scheduled or last.scheduled >= last.minimum:
         return None
     amount = int(dict(shape.requests)[nodes.scarcest_resource])
-    asked = format_amount(nodes.scarcest_resource, amount)
+    request = format_amount(nodes.scarcest_resource, amount)
     if nodes.largest_allocatable(nodes.scarcest_resource) >= 2 * amount:
-        needed = f"it needs room for {last.minimum} Pods with {asked} {nodes.scarcest_resource} each"
+        needed = f"it needs room for {last.minimum} Pods with {request} {nodes.scarcest_resource} each"
         text = f"{needed}, there is room for {last.scheduled}"
     else:
         have = f"{last.scheduled} {by_count(last.scheduled, 'has', 'have')} that"
-        text = f"it needs {last.minimum} nodes with {asked} {nodes.scarcest_resource} free, {have}"
+        text = f"it needs {last.minimum} nodes with {request} {nodes.scarcest_resource} free, {have}"
     return WhyNoneFits(
         CauseKind.RESOURCES,
         (text,),
-        on_nodes=tuple(near_node_clauses(nodes.near_nodes)),
+        on_nodes=tuple(near_node_clauses(nodes.nearly_suitable_nodes)),
         resource=nodes.scarcest_resource,
-        objects=near_node_subjects(nodes.near_nodes),
+        objects=near_node_and_pod_subjects(nodes.nearly_suitable_nodes),
     )
 
 
 def cause_of_misfit(state: State, shape: ShapeFinding, now: int) -> RootCause | None:
     """Explain why a single Pod fits on no node; None if only Kubernetes' text has the reason."""
-    misfit = explain_misfit(state, shape, now)
+    misfit = explain_why_none_fits(state, shape, now)
     if not shape.nodes and misfit.kind is CauseKind.PLUGIN:
         return None
     return RootCause(
@@ -332,7 +339,7 @@ def _describe_fit_count(last: GroupFinding, pod: str) -> Phrase:
     return f"{last.scheduled} of the {last.minimum} Pods it needs {verb}, ", pod, " does not"
 
 
-def _explain_untried(state: State, last: GroupFinding) -> tuple[str | Phrase, ...]:
+def _explain_refusal_without_misfit(state: State, last: GroupFinding) -> tuple[str | Phrase, ...]:
     """Explain why a group was refused although all its Pods that were tried fit."""
     if last.topology_key is not None and last.domain is None and last.refused_with is None:
         is_empty = any(last.topology_key in state.nodes.facts(name).labels for name in state.nodes.names())

@@ -20,8 +20,8 @@ from ganger.why.explaining.analysis import Analysis
 from ganger.why.explaining.groups import explain_group
 from ganger.why.explaining.misfits.volumes import describe_claim_binding
 from ganger.why.explaining.pods import explain_pod
-from ganger.why.explaining.question import Binding, Evicted, Question, ref_of
-from ganger.why.explaining.recorded_attempt import RecordedAttempt, attempt_part
+from ganger.why.explaining.question import Binding, Evicted, Question, build_object_ref
+from ganger.why.explaining.recorded_attempt import RecordedAttempt, summarize_attempt
 
 
 def last_attempt_position(state: State, kind: str, key: str) -> int | None:
@@ -66,13 +66,12 @@ def explain(
         case "Node":
             return _explain_node(question, state.node_records[key])
         case _:
-            return _explain_stored_object(question, kind, state.other_objects[kind][key])
+            return _explain_unscheduled_kind(question, kind, state.other_objects[kind][key])
 
 
-def explain_system_class(state: State, name: str, body: Mapping[str, Any], *, now: int) -> Analysis:
-    """The analysis of a PriorityClass that every cluster has, with the manifest `body`."""
+def explain_system_priority_class(state: State, name: str, body: Mapping[str, Any], *, now: int) -> Analysis:
     return Analysis(
-        object=ref_of("PriorityClass", name, body["metadata"]["uid"]),
+        object=build_object_ref("PriorityClass", name, body["metadata"]["uid"]),
         at=LogMoment(position=state.position, time=rfc3339_micro(now)),
         verdict=VerdictKind.PRESENT,
         note=f"it gives priority {body['value']}; every cluster has it",
@@ -89,13 +88,13 @@ def explain_deleted(
         verdict=VerdictKind.DELETED,
         note=f"it was deleted at {rfc3339(gone_us)}, position {position}",
         attempts=0 if attempt is None else attempt.attempt.number,
-        attempt=None if attempt is None else attempt_part(attempt),
+        attempt=None if attempt is None else summarize_attempt(attempt),
         since=rfc3339_micro(gone_us),
     )
 
 
 def _explain_node(question: Question, record: NodeRecord) -> Analysis:
-    """Capacity and Pods of the node, and why it accepts no Pods, if so."""
+    """Explain a node: its capacity, its Pods, and its cordon or taints."""
     state = question.state
     facts = state.nodes.facts(record.key)
     pods = sorted(
@@ -108,7 +107,7 @@ def _explain_node(question: Question, record: NodeRecord) -> Analysis:
     if facts.taints:
         note += f"; its taints are {', '.join(map(format_taint, facts.taints))}"
     return Analysis(
-        object=ref_of("Node", record.key, record.uid),
+        object=build_object_ref("Node", record.key, record.uid),
         at=question.at,
         verdict=VerdictKind.UNSCHEDULABLE if facts.unschedulable else VerdictKind.PRESENT,
         note=note,
@@ -119,7 +118,7 @@ def _explain_node(question: Question, record: NodeRecord) -> Analysis:
 
 
 def _node_capacities(state: State, facts: NodeFacts) -> tuple[Capacity, ...]:
-    """Each resource of a node, `pods` first."""
+    """Return the allocatable, used and free amount of each resource of a node, `pods` first."""
     used = state.nodes.used(facts.name)
     capacity = []
     for resource in sorted(facts.allocatable, key=lambda name: (name != PODS, name)):
@@ -135,15 +134,14 @@ def _node_capacities(state: State, facts: NodeFacts) -> tuple[Capacity, ...]:
     return tuple(capacity)
 
 
-def _explain_stored_object(question: Question, kind: str, stored: StoredObject) -> Analysis:
-    """Explain an object of a kind that is not scheduled."""
+def _explain_unscheduled_kind(question: Question, kind: str, stored: StoredObject) -> Analysis:
     note = "it exists; this kind of object is not scheduled"
     if kind == "PriorityClass":
         note = f"it gives priority {question.state.priority_classes[stored.key].value}"
     if kind == "PersistentVolumeClaim":
         note = _volume_claim_note(question.state, stored.key)
     return Analysis(
-        object=ref_of(kind, stored.key, stored.uid),
+        object=build_object_ref(kind, stored.key, stored.uid),
         at=question.at,
         verdict=VerdictKind.PRESENT,
         note=note,

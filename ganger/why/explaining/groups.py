@@ -16,48 +16,52 @@ from ganger.domain.state.state import State
 from ganger.why.explaining.analysis import Analysis
 from ganger.why.explaining.question import (
     Question,
-    assumed_below,
-    binding_note,
+    build_eviction,
+    build_object_ref,
+    build_quorum,
+    count_ended_pods_by_group,
+    describe_binding_wait,
     describe_running_members,
-    ended_pods_by_group,
-    eviction_part,
     group_verdict,
-    quorum_part,
-    ref_of,
-    with_queue_state,
-    with_refusal_details,
+    members_awaiting_binding,
+    with_preemption_and_feasibility,
+    with_scheduling_queue_state,
 )
 from ganger.why.explaining.recorded_attempt import (
-    attempt_part,
     group_finding_of,
     names_without_namespace,
     refused_shapes,
+    summarize_attempt,
 )
-from ganger.why.explaining.trees import with_tree_details
+from ganger.why.explaining.trees import with_group_tree_and_cause
 
 
 def explain_group(question: Question, group: Group) -> Analysis:
     state = question.state
     bound = state.bound_pods_below(group.kind, group.key)
     entity = state.entity_of_group(group.kind, group.key)
-    ended = ended_pods_by_group(state) if entity is None else Counter[str | None]()
+    ended = count_ended_pods_by_group(state) if entity is None else Counter[str | None]()
     analysis = Analysis(
-        object=ref_of(group.kind, group.key, group.uid),
+        object=build_object_ref(group.kind, group.key, group.uid),
         at=question.at,
         verdict=group_verdict(question, group, entity, ended),
         attempts=0 if question.attempt is None else question.attempt.attempt.number,
-        quorum=quorum_part(question, group),
-        attempt=None if question.attempt is None else attempt_part(question.attempt),
+        quorum=build_quorum(question, group),
+        attempt=None if question.attempt is None else summarize_attempt(question.attempt),
         bound=_pods_by_node(question, bound),
         since=_last_binding_time(bound),
-        evicted=eviction_part(question, whole=group.disruption is not None),
+        evicted=build_eviction(question, whole=group.disruption is not None),
     )
     if entity is None:
-        return with_tree_details(question, _explain_settled_group(question, analysis, group, ended), group)
-    return with_tree_details(question, _explain_waiting_group(question, analysis, group, entity), group)
+        return with_group_tree_and_cause(
+            question, _explain_group_not_waiting(question, analysis, group, ended), group
+        )
+    return with_group_tree_and_cause(
+        question, _explain_waiting_group(question, analysis, group, entity), group
+    )
 
 
-def _explain_settled_group(
+def _explain_group_not_waiting(
     question: Question, analysis: Analysis, group: Group, ended: Counter[str | None]
 ) -> Analysis:
     """Explain a group without waiting members: all are placed or have ended, or there are none."""
@@ -67,18 +71,22 @@ def _explain_settled_group(
     if on_nodes or over:
         short = "" if over else below_minimum_note(state, group)
         parts = (
-            [f"{describe_running_members(on_nodes, assumed_below(state, group))}{short}"] if on_nodes else []
+            [f"{describe_running_members(on_nodes, members_awaiting_binding(state, group))}{short}"]
+            if on_nodes
+            else []
         )
         parts += [f"{over} finished"] if over else []
         return replace(
             analysis,
-            note=f"{', '.join(parts)}, none pending{_members_note(state, group)}{_deletion_note(group)}",
+            note=(
+                f"{', '.join(parts)}, "
+                f"none pending{_assumed_and_terminating_note(state, group)}{_deletion_note(group)}"
+            ),
         )
-    return replace(analysis, note=f"{_describe_empty_group(state, group)}{_deletion_note(group)}")
+    return replace(analysis, note=f"{_describe_why_no_members(state, group)}{_deletion_note(group)}")
 
 
-def _describe_empty_group(state: State, group: Group) -> str:
-    """Describe why a group has no members that could wait."""
+def _describe_why_no_members(state: State, group: Group) -> str:
     leaves = state.leaf_group_keys(group.kind, group.key)
     foreign = sum(len(state.members_of(leaf).foreign) for leaf in leaves)
     if foreign:
@@ -95,10 +103,10 @@ def _explain_waiting_group(question: Question, analysis: Analysis, group: Group,
         on_nodes = sum(len(each.pods) for each in analysis.bound)
         leaves = state.leaf_group_keys(group.kind, group.key)
         waiting = sum(len(state.members_of(leaf).pending) for leaf in leaves)
-        running = describe_running_members(on_nodes, assumed_below(state, group))
-        stands = f"{running}, {waiting} pending{_members_note(state, group)}; {stands}"
+        running = describe_running_members(on_nodes, members_awaiting_binding(state, group))
+        stands = f"{running}, {waiting} pending{_assumed_and_terminating_note(state, group)}; {stands}"
     analysis = replace(
-        with_queue_state(question, analysis, entity),
+        with_scheduling_queue_state(question, analysis, entity),
         summary=_scheduler_message(question, group, entity),
         note=f"{stands}{_deletion_note(group)}",
     )
@@ -112,7 +120,7 @@ def _explain_waiting_group(question: Question, analysis: Analysis, group: Group,
         fitted=names_without_namespace(fitted),
         untried=names_without_namespace(untried),
     )
-    return with_refusal_details(question, analysis, entity)
+    return with_preemption_and_feasibility(question, analysis, entity)
 
 
 def _scheduler_message(question: Question, group: Group, entity: Entity) -> str:
@@ -137,14 +145,15 @@ def below_minimum_note(state: State, group: Group) -> str:
     return f", {lacking} fewer than its minimum of {group.min_count}" if lacking > 0 else ""
 
 
-def _members_note(state: State, group: Group) -> str:
+def _assumed_and_terminating_note(state: State, group: Group) -> str:
     """Describe what the first assumed member waits for, and which members are being deleted."""
-    waits = (f"; {pod.name} {binding_note(state, pod)}" for pod in assumed_below(state, group))
-    return next(waits, "") + _terminating_note(state, group)
+    waits = (
+        f"; {pod.name} {describe_binding_wait(state, pod)}" for pod in members_awaiting_binding(state, group)
+    )
+    return next(waits, "") + _terminating_members_note(state, group)
 
 
-def _terminating_note(state: State, group: Group) -> str:
-    """The members on nodes that are being deleted, as a note; empty if there are none."""
+def _terminating_members_note(state: State, group: Group) -> str:
     leaving = [pod for pod in state.bound_pods_below(group.kind, group.key) if pod.deletion is not None]
     if not leaving:
         return ""
@@ -158,7 +167,6 @@ def _deletion_note(group: Group) -> str:
 
 
 def _pods_by_node(question: Question, pods: Iterable[Pod]) -> tuple[OnNode, ...]:
-    """Pods of one namespace by node, nodes by name."""
     found: dict[str, list[str]] = {}
     for pod in pods:
         found.setdefault(str(pod.node), []).append(pod.key)
@@ -169,6 +177,5 @@ def _pods_by_node(question: Question, pods: Iterable[Pod]) -> tuple[OnNode, ...]
 
 
 def _last_binding_time(bound: Iterable[Pod]) -> str | None:
-    """Return when the last member was bound, or None."""
     moments = [pod.condition.since for pod in bound if pod.condition is not None and pod.assumed is None]
     return rfc3339_micro(max(moments)) if moments else None

@@ -26,7 +26,7 @@ from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group, Pod, PodStage
 from ganger.domain.state.state import State
 from ganger.why.explaining.map_parts import MappedDomain, MappedNode, NodeFit, NodeMap
-from ganger.why.explaining.topology_domains import kind_of_domain
+from ganger.why.explaining.topology_domains import domain_noun
 
 _KINDS_OF_DOMAINS: Final = ("rack", "zone")
 """Without a topology constraint, nodes are grouped by a label with one of these names, with any prefix."""
@@ -47,9 +47,9 @@ class NeededPods(NamedTuple):
     others: int = 0
 
 
-def _needed_pods(state: State, explanation: Explained, waiting: Sequence[Pod]) -> NeededPods:
+def _pods_needed_to_start(state: State, explanation: Explained, waiting: Sequence[Pod]) -> NeededPods:
     """Return the Pods that need room for the cause to go away. `waiting` are the Pods of its object."""
-    pod = _deciding_pod(state, explanation, waiting)
+    pod = _pod_named_by_cause(state, explanation, waiting)
     chain = () if pod.group is None else state.chain_to_root(pod.group).groups
     if chain and state.chain_to_root(chain[0].key).root is None:
         chain = chain[:1]  # the groups above it are no tree, and may be a ring
@@ -61,12 +61,11 @@ def _needed_pods(state: State, explanation: Explained, waiting: Sequence[Pod]) -
 
 
 def _pending_pods_below(state: State, group: Group) -> list[Pod]:
-    """The pending Pods of a PodGroup, or of all those below a composite."""
     leaves = state.leaf_group_keys(group.kind, group.key)
     return [state.pods[key] for leaf in leaves for key in state.members_of(leaf).pending]
 
 
-def _deciding_pod(state: State, explanation: Explained, waiting: Sequence[Pod]) -> Pod:
+def _pod_named_by_cause(state: State, explanation: Explained, waiting: Sequence[Pod]) -> Pod:
     """The first Pod that the cause names, or else the last one of the group that it names."""
     cause = explanation.cause
     if cause is None:
@@ -115,10 +114,12 @@ def _room_on_nodes(state: State, needed: NeededPods, now: int) -> dict[str, Room
     """The room on every node, by its name. Raises PluginError if an enabled plugin cannot be used."""
     entity = state.entity_of(needed.pod)
     assert entity is not None, "the Pod waits"
-    own = list(state.pending_pods_of(entity))
-    room = _room_by_domain(state, needed, policy_of(state).node_usage_for(entity, own, now))
+    pending = list(state.pending_pods_of(entity))
+    room = _room_by_node_within_domains(state, needed, policy_of(state).node_usage_for(entity, pending, now))
     if held := {node for each in reservations_for_others(state, entity, now) for node in each.nodes}:
-        otherwise = _room_by_domain(state, needed, usage_with_nominated(state, entity.priority, own))
+        otherwise = _room_by_node_within_domains(
+            state, needed, usage_with_nominated(state, entity.priority, pending)
+        )
         for name, each in otherwise.items():
             if name in held and each.takes and not room[name].takes:
                 room[name] = room[name]._replace(finding=NodeFit.HELD, reason="")
@@ -128,23 +129,25 @@ def _room_on_nodes(state: State, needed: NeededPods, now: int) -> dict[str, Room
     return room
 
 
-def _room_by_domain(state: State, needed: NeededPods, usage: NodeUsage) -> dict[str, RoomOnNode]:
+def _room_by_node_within_domains(state: State, needed: NeededPods, usage: NodeUsage) -> dict[str, RoomOnNode]:
     shapes = {
         pod.key: shape for pod, shape in pods_with_shapes(state, sorted(needed.pods, key=lambda p: p.arrival))
     }
     counts, shape = Counter(shapes.values()), shapes[needed.pod.key]
     key = None if needed.group is None else needed.group.topology_key
     if key is None:
-        return dict(_place_and_measure(usage, counts, shape))
+        return dict(_place_pods_and_measure_room(usage, counts, shape))
     domains = (usage.for_domain(key, number) for number in range(len(usage.columns.domains(key))))
-    found = {name: room for domain in domains for name, room in _place_and_measure(domain, counts, shape)}
+    found = {
+        name: room for domain in domains for name, room in _place_pods_and_measure_room(domain, counts, shape)
+    }
     return found | {
         name: RoomOnNode(NodeFit.RULED_OUT, reason=why)
         for name, why in _nodes_outside_topology(state, needed)
     }
 
 
-def _place_and_measure(
+def _place_pods_and_measure_room(
     usage: NodeUsage, counts: Mapping[PodShape, int], shape: PodShape
 ) -> Iterator[tuple[str, RoomOnNode]]:
     """Place `counts` Pods in `usage`, then yield each node's name with its room for `shape`."""
@@ -201,7 +204,7 @@ def _nodes_outside_topology(state: State, needed: NeededPods) -> Iterator[tuple[
             if key not in own:
                 yield name, f"lacks the label {key}"
             elif taken - {own[key]}:
-                yield name, f"is not in the {kind_of_domain(key)} of the running members"
+                yield name, f"is not in the {domain_noun(key)} of the running members"
 
 
 def build_node_map(state: State, explanation: Explained) -> NodeMap:
@@ -210,20 +213,20 @@ def build_node_map(state: State, explanation: Explained) -> NodeMap:
     Raises PluginError if a plugin of another package is enabled and cannot be used.
     """
     now = parse_rfc3339(explanation.at.time)
-    own = _own_pods(state, explanation.object.subject)
-    if not own:
+    pods = _pending_and_bound_pods_of(state, explanation.object.subject)
+    if not pods:
         return NodeMap(object=explanation.object, at=explanation.at)
-    waiting = [pod for pod in own if pod.node is None]
+    waiting = [pod for pod in pods if pod.node is None]
     if not waiting:
-        return _map_of_running_pods(state, explanation, own, now)
-    needed = _needed_pods(state, explanation, waiting)
+        return _map_of_running_pods(state, explanation, pods, now)
+    needed = _pods_needed_to_start(state, explanation, waiting)
     room = _room_on_nodes(state, needed, now)
-    resource = _deciding_resource([needed.pod], room.values())
+    resource = _most_lacking_resource([needed.pod], room.values())
     key = None if needed.group is None else needed.group.topology_key
-    label = key or _default_domain_label(state)
+    label = key or _rack_or_zone_label(state)
     fit = {name: each.placed if key else each.takes for name, each in room.items()}
-    domains = _group_by_domain(
-        state, label, _mapped_nodes(state, own, room, resource, now), fit, len(needed.pods)
+    domains = _group_nodes_by_domain(
+        state, label, _mapped_nodes(state, pods, room, resource, now), fit, len(needed.pods)
     )
     best = max((each.fit for each in domains), default=0)
     return NodeMap(
@@ -242,8 +245,7 @@ def build_node_map(state: State, explanation: Explained) -> NodeMap:
     )
 
 
-def _own_pods(state: State, subject: str) -> list[Pod]:
-    """The Pods of an object that wait or are on nodes."""
+def _pending_and_bound_pods_of(state: State, subject: str) -> list[Pod]:
     kind, _, key = subject.partition("/")
     if kind == "Pod" and (pod := state.pods.get(key)) is not None:
         return [pod] if state.stage_of(pod) in (PodStage.PENDING, PodStage.BOUND) else []
@@ -252,22 +254,22 @@ def _own_pods(state: State, subject: str) -> list[Pod]:
     return []
 
 
-def _map_of_running_pods(state: State, explanation: Explained, own: Sequence[Pod], now: int) -> NodeMap:
-    resource = _deciding_resource(own, ())
-    chain = () if own[0].group is None else state.chain_to_root(own[0].group).groups
-    label = next((each.topology_key for each in chain if each.topology_key), None) or _default_domain_label(
+def _map_of_running_pods(state: State, explanation: Explained, pods: Sequence[Pod], now: int) -> NodeMap:
+    resource = _most_lacking_resource(pods, ())
+    chain = () if pods[0].group is None else state.chain_to_root(pods[0].group).groups
+    label = next((each.topology_key for each in chain if each.topology_key), None) or _rack_or_zone_label(
         state
     )
     room = dict.fromkeys(state.nodes.names(), RoomOnNode(NodeFit.UNUSED))
-    domains = _group_by_domain(
-        state, label, _mapped_nodes(state, own, room, resource, now), dict.fromkeys(room, 0), 0
+    domains = _group_nodes_by_domain(
+        state, label, _mapped_nodes(state, pods, room, resource, now), dict.fromkeys(room, 0), 0
     )
     return NodeMap(
         object=explanation.object, at=explanation.at, resource=resource, label=label, domains=domains
     )
 
 
-def _deciding_resource(pods: Iterable[Pod], room: Iterable[RoomOnNode]) -> str:
+def _most_lacking_resource(pods: Iterable[Pod], room: Iterable[RoomOnNode]) -> str:
     """The resource that most full nodes lack, then most small ones; of equals a GPU or the like."""
     lacking = Counter((each.finding, name) for each in room for name in each.lacks)
     names = {name for pod in pods for name, _ in pod.spec.shape.requests} | {name for _, name in lacking}
@@ -282,19 +284,19 @@ def _deciding_resource(pods: Iterable[Pod], room: Iterable[RoomOnNode]) -> str:
     )
 
 
-def _default_domain_label(state: State) -> str | None:
+def _rack_or_zone_label(state: State) -> str | None:
     """The label for racks, or else for zones, that most nodes have."""
     keys = Counter(key for name in state.nodes.names() for key in state.nodes.facts(name).labels)
     ranked = sorted(keys, key=lambda key: (-keys[key], key))
-    return next((key for kind in _KINDS_OF_DOMAINS for key in ranked if kind_of_domain(key) == kind), None)
+    return next((key for kind in _KINDS_OF_DOMAINS for key in ranked if domain_noun(key) == kind), None)
 
 
 def _mapped_nodes(
-    state: State, own: Sequence[Pod], room: Mapping[str, RoomOnNode], resource: str, now: int
+    state: State, own_pods: Sequence[Pod], room: Mapping[str, RoomOnNode], resource: str, now: int
 ) -> list[MappedNode]:
-    running = Counter(pod.node for pod in own)
-    nominated = Counter(pod.nominated for pod in own if pod.node is None)
-    users = _resource_users_by_node(state, state.entity_name(own[0]), room, resource)
+    running = Counter(pod.node for pod in own_pods)
+    nominated = Counter(pod.nominated for pod in own_pods if pod.node is None)
+    users = _resource_users_by_node(state, state.entity_name(own_pods[0]), room, resource)
     held_for: dict[str, tuple[str, ...]] = {}
     for reservation in active_reservations(state, now):
         held_for |= {node: (*held_for.get(node, ()), reservation.entity) for node in reservation.nodes}
@@ -345,7 +347,7 @@ def _requested_amount(pod: Pod, resource: str) -> int:
     return 1 if resource == PODS else pod.spec.shape.requested(resource)
 
 
-def _group_by_domain(
+def _group_nodes_by_domain(
     state: State, label: str | None, nodes: Iterable[MappedNode], fit: Mapping[str, int], needed: int
 ) -> tuple[MappedDomain, ...]:
     """`nodes` by `label`, the best first. `fit` is how many of the `needed` Pods fit on each node."""

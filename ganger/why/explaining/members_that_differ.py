@@ -19,10 +19,10 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.why.explaining.analysis import RootCause
-from ganger.why.explaining.topology_domains import kind_of_domain
+from ganger.why.explaining.topology_domains import domain_noun
 
 
-def cause_of_error(state: State, entity: Entity, broken: TreeRule) -> RootCause | None:
+def cause_of_broken_tree_rule(state: State, entity: Entity, broken: TreeRule) -> RootCause | None:
     """Explain how `entity`, which has groups, breaks the rule `broken`.
 
     None if it no longer breaks the rule.
@@ -35,18 +35,18 @@ def cause_of_error(state: State, entity: Entity, broken: TreeRule) -> RootCause 
         fault = find_tree_fault(state, tree, members)
         if fault is None or fault.rule is not broken:
             return None
-        odd = _too_deep_cause(tree) or _differing_groups_cause(state, tree.group)
+        odd = _too_deep_tree_cause(tree) or _differing_groups_cause(state, tree.group)
         return odd or _differing_pods_cause(state, tree.group, members)
     causes = (_split_domains_cause(state, group, broken) for group in tree.groups())
     return next((cause for cause in causes if cause is not None), None)
 
 
-def cause_of_difference(state: State, entity: Entity) -> RootCause | None:
+def cause_of_member_mismatch(state: State, entity: Entity) -> RootCause | None:
     """Explain how members of `entity` differ although they must not; None if they do not."""
     tree = state.tree_of(entity)
     members = [pod for leaf in tree.leaves() for pod in sorted_pending_pods(state, leaf)]
     fault = find_tree_fault(state, tree, members) if members else None
-    return None if fault is None else cause_of_error(state, entity, fault.rule)
+    return None if fault is None else cause_of_broken_tree_rule(state, entity, fault.rule)
 
 
 def differing_groups(state: State, root: Group) -> list[Group]:
@@ -67,16 +67,20 @@ def differing_pods(state: State, root: Group, members: Sequence[Pod]) -> list[Po
     pods = (*members, *state.bound_pods_below(root.kind, root.key))
     if root.alpha is not None:
         return [pod for pod in pods if pod.spec.scheduler != first]
-    return [pod for pod in pods if _must_match_fields(pod) != (first, root.priority, root.preemption_policy)]
+    return [
+        pod
+        for pod in pods
+        if _scheduler_priority_and_policy(pod) != (first, root.priority, root.preemption_policy)
+    ]
 
 
-def _must_match_fields(pod: Pod) -> tuple[str, int, str]:
+def _scheduler_priority_and_policy(pod: Pod) -> tuple[str, int, str]:
     spec = pod.spec
     return (spec.scheduler, spec.priority, spec.preemption_policy)
 
 
-def _too_deep_cause(tree: Tree) -> RootCause | None:
-    """The path to the first of the deepest groups, if the tree has too many levels."""
+def _too_deep_tree_cause(tree: Tree) -> RootCause | None:
+    """Return the cause that the tree has too many levels, with a path to its deepest group; else None."""
     if tree.levels <= MAX_TREE_LEVELS:
         return None
     path = [tree]
@@ -111,7 +115,9 @@ def _differing_groups_cause(state: State, root: Group) -> RootCause | None:
 def _differing_pods_cause(state: State, root: Group, members: Sequence[Pod]) -> RootCause:
     odd = differing_pods(state, root, members)
     first, *_ = odd
-    alike = [pod for pod in odd if _must_match_fields(pod) == _must_match_fields(first)]
+    alike = [
+        pod for pod in odd if _scheduler_priority_and_policy(pod) == _scheduler_priority_and_policy(first)
+    ]
     this, main = first.spec, members[0].spec
     if this.scheduler != main.scheduler:
         what = f"scheduler {this.scheduler}, {members[0].name} has {main.scheduler}"
@@ -133,7 +139,7 @@ def _differing_pods_cause(state: State, root: Group, members: Sequence[Pod]) -> 
 
 
 def _split_domains_cause(state: State, group: Group, broken: TreeRule) -> RootCause | None:
-    """The error that members of `group` run in more than one domain, or on a node without a domain."""
+    """Return the cause that members run in several domains, or on a node without one; else None."""
     if group.topology_key is None:
         return None
     places = bound_pods_by_domain(state, group)
@@ -143,7 +149,7 @@ def _split_domains_cause(state: State, group: Group, broken: TreeRule) -> RootCa
         text = f"{format_pod_names([first])} runs on {first.node}, which has no label {group.topology_key}"
     elif broken is TreeRule.SEVERAL_DOMAINS and len(places) > 1:
         apart = ", ".join(f"{format_pod_names(pods)} in {domain}" for domain, pods in places.items())
-        text = f"all members must run in one {kind_of_domain(group.topology_key)}, but there are {apart}"
+        text = f"all members must run in one {domain_noun(group.topology_key)}, but there are {apart}"
     else:
         return None
     return RootCause(
@@ -159,16 +165,15 @@ def bound_pods_by_domain(state: State, group: Group) -> dict[str | None, list[Po
 
     None is the domain of deleted nodes and of nodes without the label.
     """
-    found: dict[str | None, list[Pod]] = {}
+    by_domain: dict[str | None, list[Pod]] = {}
     for pod in state.bound_pods_below(group.kind, group.key):
         known = pod.node is not None and pod.node in state.node_records
         labels = state.nodes.facts(str(pod.node)).labels if known else {}
-        found.setdefault(labels.get(str(group.topology_key)), []).append(pod)
-    return dict(sorted(found.items(), key=lambda item: (-len(item[1]), item[0] or "")))
+        by_domain.setdefault(labels.get(str(group.topology_key)), []).append(pod)
+    return dict(sorted(by_domain.items(), key=lambda item: (-len(item[1]), item[0] or "")))
 
 
 def _path_from_root(state: State, group: Group) -> tuple[str, ...]:
-    """The subjects of the groups from the root down to `group`."""
     path = [group.subject]
     while group.parent_key is not None:
         group = state.composites[group.parent_key]

@@ -14,19 +14,19 @@ from ganger.why.explaining.analysis import Analysis
 from ganger.why.explaining.causes import cause_of_misfit
 from ganger.why.explaining.question import (
     Question,
-    binding_note,
-    eviction_part,
-    quorum_part,
-    ref_of,
-    with_queue_state,
-    with_refusal_details,
+    build_eviction,
+    build_object_ref,
+    build_quorum,
+    describe_binding_wait,
+    with_preemption_and_feasibility,
+    with_scheduling_queue_state,
 )
 from ganger.why.explaining.recorded_attempt import (
-    attempt_part,
     names_without_namespace,
     refused_shapes,
+    summarize_attempt,
 )
-from ganger.why.explaining.trees import with_tree_details
+from ganger.why.explaining.trees import with_group_tree_and_cause
 
 _REJECTED = (VerdictKind.UNSCHEDULABLE, VerdictKind.WAITING_ON_PREEMPTION)
 
@@ -35,17 +35,17 @@ def explain_pod(question: Question, pod: Pod) -> Analysis:
     state = question.state
     group = None if pod.group is None else state.groups.get(pod.group)
     analysis = Analysis(
-        object=ref_of("Pod", pod.key, pod.uid),
+        object=build_object_ref("Pod", pod.key, pod.uid),
         at=question.at,
         verdict=VerdictKind.PRESENT,
         attempts=pod.attempts,
         phase=pod.phase,
-        quorum=None if group is None else quorum_part(question, group),
-        evicted=eviction_part(question),
+        quorum=None if group is None else build_quorum(question, group),
+        evicted=build_eviction(question),
         group=None if group is None else group.subject,
     )
     analysis = _explain_by_pod_state(question, analysis, pod)
-    return analysis if group is None else with_tree_details(question, analysis, group)
+    return analysis if group is None else with_group_tree_and_cause(question, analysis, group)
 
 
 def _explain_by_pod_state(question: Question, analysis: Analysis, pod: Pod) -> Analysis:
@@ -80,8 +80,8 @@ def _explain_bound_pod(question: Question, analysis: Analysis, pod: Pod) -> Anal
         analysis,
         verdict=VerdictKind.SCHEDULED,
         summary="" if binding is None else pod_assigned_text(pod.key, node),
-        note=f"{note}{_binding_clause(question)}{_deletion_note(pod)}",
-        attempt=None if attempt is None else attempt_part(attempt),
+        note=f"{note}{_how_bound_clause(question)}{_deletion_note(pod)}",
+        attempt=None if attempt is None else summarize_attempt(attempt),
         bound=(OnNode(node=node, pods=names_without_namespace([pod.key])),),
         since=None if since is None else rfc3339_micro(since),
     )
@@ -92,11 +92,14 @@ def _explain_assumed_pod(question: Question, analysis: Analysis, pod: Pod) -> An
         _explain_bound_pod(question, analysis, pod),
         verdict=VerdictKind.WAITING_ON_BINDING,
         summary="",
-        note=f"the scheduler chose {pod.node}; it {binding_note(question.state, pod)}{_deletion_note(pod)}",
+        note=(
+            f"the scheduler chose {pod.node}; "
+            f"it {describe_binding_wait(question.state, pod)}{_deletion_note(pod)}"
+        ),
     )
 
 
-def _binding_clause(question: Question) -> str:
+def _how_bound_clause(question: Question) -> str:
     """Describe how a Pod got its node; empty if an observed Pod had it before the log began."""
     attempt, binding = question.attempt, question.binding
     if binding is None:
@@ -119,7 +122,7 @@ def _explain_pending_pod(question: Question, analysis: Analysis, pod: Pod) -> An
     assert entity is not None, "a pending Pod waits as an entity"
     verdict = _pending_verdict(pod, entity)
     analysis = replace(
-        with_queue_state(question, analysis, entity),
+        with_scheduling_queue_state(question, analysis, entity),
         verdict=verdict,
         summary=_scheduler_message(pod, entity),
         note=f"{_pending_note(question, pod, entity, verdict)}{_deletion_note(pod)}",
@@ -131,7 +134,7 @@ def _explain_pending_pod(question: Question, analysis: Analysis, pod: Pod) -> An
     analysis = replace(analysis, refused=refused_shapes(state, own or attempt.findings.shapes, question.now))
     if entity.is_pod and own:
         analysis = replace(analysis, cause=cause_of_misfit(state, own[0], question.now))
-    return with_refusal_details(question, analysis, entity)
+    return with_preemption_and_feasibility(question, analysis, entity)
 
 
 def _pending_verdict(pod: Pod, entity: Entity) -> VerdictKind:

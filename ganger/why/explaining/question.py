@@ -29,9 +29,9 @@ from ganger.why.explaining.misfits.devices import cause_of_claim_gate
 from ganger.why.explaining.proofs.feasibility import check_feasibility
 from ganger.why.explaining.recorded_attempt import (
     RecordedAttempt,
-    attempt_part,
     group_finding_of,
-    preemption_part,
+    summarize_attempt,
+    summarize_preemption,
 )
 
 _VERDICT_BY_OUTCOME = {
@@ -59,7 +59,7 @@ class Evicted(NamedTuple):
 
 
 class Question(NamedTuple):
-    """A State, a time in microseconds, and what was read from the log."""
+    """The input of an analysis: a State, a time in microseconds, and events read from the log."""
 
     state: State
     now: int
@@ -77,16 +77,15 @@ class Question(NamedTuple):
         return LogMoment(position=self.state.position, time=rfc3339_micro(self.now))
 
 
-def ref_of(kind: str, key: str, uid: str) -> ObjectRef:
-    """The reference to an object in an analysis."""
+def build_object_ref(kind: str, key: str, uid: str) -> ObjectRef:
     namespace, _, name = key.rpartition("/")
     return ObjectRef(kind=kind, namespace=namespace or None, name=name, uid=uid)
 
 
-def quorum_part(question: Question, group: Group) -> Quorum:
+def build_quorum(question: Question, group: Group) -> Quorum:
     """Return how many members `group` needs and has. Those of a composite are its direct groups."""
     state = question.state
-    created, scheduled = _member_counts(state, group)
+    created, scheduled = _created_and_scheduled_counts(state, group)
     entity = state.entity_of_group(group.kind, group.key)
     lacking: tuple[str, ...] = ()
     placeable = None
@@ -105,17 +104,20 @@ def quorum_part(question: Question, group: Group) -> Quorum:
         placeable=placeable,
         missing=lacking,
         ready=UNSET if group.kind == POD_GROUP else state.forest.count_ready_children(group.key),
-        assumed=_count_assumed(state, group) or UNSET,
+        assumed=_count_assumed_members(state, group) or UNSET,
     )
 
 
-def _count_assumed(state: State, group: Group) -> int:
-    """Count the members on nodes that wait to be bound."""
-    pods = assumed_below(state, group)
+def _count_assumed_members(state: State, group: Group) -> int:
+    pods = members_awaiting_binding(state, group)
     if group.kind == POD_GROUP or not pods:
         return len(pods)
     children = state.forest.tree(group).children
-    return sum(is_started(state, child) for child in children if assumed_below(state, child.group))
+    return sum(
+        has_minimum_on_nodes(state, child)
+        for child in children
+        if members_awaiting_binding(state, child.group)
+    )
 
 
 def _has_ended_pods(state: State, group: Group) -> bool:
@@ -124,21 +126,21 @@ def _has_ended_pods(state: State, group: Group) -> bool:
     )
 
 
-def _member_counts(state: State, group: Group) -> tuple[int, int]:
+def _created_and_scheduled_counts(state: State, group: Group) -> tuple[int, int]:
     """Return how many members of `group` exist, and how many are on nodes or have started."""
     if group.kind == POD_GROUP:
         members = state.members_of(group.key)
         return members.created_count, len(members.bound)
     children = state.forest.tree(group).children
-    return len(children), sum(is_started(state, child) for child in children)
+    return len(children), sum(has_minimum_on_nodes(state, child) for child in children)
 
 
-def is_started(state: State, tree: Tree) -> bool:
+def has_minimum_on_nodes(state: State, tree: Tree) -> bool:
     """Whether a group has its minimum on nodes. For a composite, enough of its groups must have started."""
     if tree.group.kind == POD_GROUP:
         started = len(state.members_of(tree.group.key).bound)
     else:
-        started = sum(is_started(state, child) for child in tree.children)
+        started = sum(has_minimum_on_nodes(state, child) for child in tree.children)
     return started >= tree.group.min_count
 
 
@@ -150,7 +152,7 @@ def group_verdict(
     leaves = state.leaf_group_keys(group.kind, group.key)
     bound = any(state.members_of(leaf).bound for leaf in leaves)
     if entity is None:
-        if assumed_below(state, group):
+        if members_awaiting_binding(state, group):
             return VerdictKind.WAITING_ON_BINDING
         return VerdictKind.SCHEDULED if bound or any(ended[leaf] for leaf in leaves) else VerdictKind.GATED
     if bound:
@@ -160,12 +162,11 @@ def group_verdict(
     return _VERDICT_BY_OUTCOME[entity.verdict]
 
 
-def ended_pods_by_group(state: State) -> Counter[str | None]:
+def count_ended_pods_by_group(state: State) -> Counter[str | None]:
     return Counter(pod.group for pod in state.pods.values() if pod.terminal)
 
 
-def with_queue_state(question: Question, analysis: Analysis, entity: Entity) -> Analysis:
-    """`analysis` with the queue state of `entity`."""
+def with_scheduling_queue_state(question: Question, analysis: Analysis, entity: Entity) -> Analysis:
     state, now = question.state, question.now
     due = next_try_us(state, entity, now)
     gate = entity.gate
@@ -179,12 +180,11 @@ def with_queue_state(question: Question, analysis: Analysis, entity: Entity) -> 
         hold=None if gate is None else Gate(plugin=gate.plugin, text=gate.text),
         cause=cause_of_claim_gate(state, entity),
         line=queue_position(state, entity, now),
-        attempt=None if question.attempt is None else attempt_part(question.attempt),
+        attempt=None if question.attempt is None else summarize_attempt(question.attempt),
     )
 
 
-def with_refusal_details(question: Question, analysis: Analysis, entity: Entity) -> Analysis:
-    """`analysis` of a refused `entity`, with preemption and whether it could be placed."""
+def with_preemption_and_feasibility(question: Question, analysis: Analysis, entity: Entity) -> Analysis:
     attempt = question.attempt
     if attempt is None or not entity.rejected:
         return analysis
@@ -192,14 +192,14 @@ def with_refusal_details(question: Question, analysis: Analysis, entity: Entity)
     return replace(
         analysis,
         awaited=describe_awaited_victims(question.state, attempt.findings.victims),
-        preemption=preemption_part(attempt),
+        preemption=summarize_preemption(attempt),
         proof=shown.proof,
         proof_by=shown.by,
         missed=shown.missed,
     )
 
 
-def eviction_part(question: Question, *, whole: bool = True) -> Eviction | None:
+def build_eviction(question: Question, *, whole: bool = True) -> Eviction | None:
     """Return the eviction of the question's object, with its preemptor; None if there was none.
 
     For a group that runs on after an eviction (`whole` is False), this is about the Pod that was evicted
@@ -219,8 +219,7 @@ def eviction_part(question: Question, *, whole: bool = True) -> Eviction | None:
     )
 
 
-def assumed_below(state: State, group: Group) -> list[Pod]:
-    """The members of `group`, and of the groups below it, which wait to be bound."""
+def members_awaiting_binding(state: State, group: Group) -> list[Pod]:
     on_nodes = state.bound_pods_below(group.kind, group.key) if state.assumed else ()
     return [pod for pod in on_nodes if pod.key in state.assumed]
 
@@ -230,7 +229,7 @@ def describe_running_members(on_nodes: int, assumed: Sequence[Pod]) -> str:
     return f"{running}, {len(assumed)} decided but not bound" if assumed else running
 
 
-def binding_note(state: State, pod: Pod) -> str:
+def describe_binding_wait(state: State, pod: Pod) -> str:
     """Describe what the assumed `pod` waits for, and how long. The text follows its name."""
     if pod.deletion is not None:
         return "will not be bound"

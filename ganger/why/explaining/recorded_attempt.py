@@ -34,8 +34,7 @@ class RecordedAttempt(NamedTuple):
     findings: GroupAttempted
 
 
-def attempt_part(recorded: RecordedAttempt) -> Attempt:
-    """The attempt as part of an explanation."""
+def summarize_attempt(recorded: RecordedAttempt) -> Attempt:
     attempt = recorded.attempt
     return Attempt(
         position=recorded.position,
@@ -49,7 +48,6 @@ def attempt_part(recorded: RecordedAttempt) -> Attempt:
 
 
 def group_finding_of(recorded: RecordedAttempt | None, group: str | None) -> GroupFinding | None:
-    """The finding for the group with the subject `group`; None if there is none."""
     if recorded is None:
         return None
     return next((found for found in recorded.findings.groups if found.group == group), None)
@@ -58,24 +56,24 @@ def group_finding_of(recorded: RecordedAttempt | None, group: str | None) -> Gro
 def refused_shapes(state: State, shapes: Iterable[ShapeFinding], now: int) -> tuple[RefusedShape, ...]:
     """The Pods that did not fit, by shape, and which properties of the nodes in `state` rule them out."""
     return tuple(
-        RefusedShape(_shape_part(state, shape, now), describe_obstacles(state, shape, now))
+        RefusedShape(_summarize_unfit_shape(state, shape, now), describe_obstacles(state, shape, now))
         for shape in shapes
     )
 
 
-def _shape_part(state: State, shape: ShapeFinding, now: int) -> Shape:
+def _summarize_unfit_shape(state: State, shape: ShapeFinding, now: int) -> Shape:
     return Shape(
         pods=names_without_namespace(shape.pods),
         requests={name: to_quantity(name, amount) for name, amount in shape.requests},
         message=shape.message,
         total_nodes=shape.total,
-        nodes=tuple(map(_reason_part, shape.nodes)),
-        resources=_resource_figures(state, shape, now),
+        nodes=tuple(map(_summarize_node_reason, shape.nodes)),
+        resources=_requested_and_free_by_resource(state, shape, now),
         where=describe_tried_domain(state, shape),
     )
 
 
-def preemption_part(recorded: RecordedAttempt) -> Preemption | None:
+def summarize_preemption(recorded: RecordedAttempt) -> Preemption | None:
     """The result of preemption for a refused attempt; None if preemption could not have helped."""
     findings = recorded.findings
     found = findings.preemption
@@ -89,37 +87,40 @@ def names_without_namespace(keys: Iterable[str]) -> tuple[str, ...]:
     return tuple(key.rpartition("/")[2] for key in keys)
 
 
-def _reason_part(found: NodeReason) -> Reason:
+def _summarize_node_reason(reason: NodeReason) -> Reason:
     return Reason(
-        reason=found.reason,
-        filter=found.filter,
-        count=found.count,
-        preemption_may_help=found.preemption_may_help,
-        examples=found.examples,
+        reason=reason.reason,
+        filter=reason.filter,
+        count=reason.count,
+        preemption_may_help=reason.preemption_may_help,
+        examples=reason.examples,
     )
 
 
-def _resource_figures(state: State, shape: ShapeFinding, now: int) -> tuple[Figures, ...]:
+def _requested_and_free_by_resource(state: State, shape: ShapeFinding, now: int) -> tuple[Figures, ...]:
     """The requested resources, GPUs and the like first."""
     nodes = suitability_for_shape(state, shape, now)
-    return tuple(_figures_of(found, nodes) for found in sorted(shape.resources, key=_scarcity_key))
+    return tuple(
+        _requested_and_free_amounts(found, nodes)
+        for found in sorted(shape.resources, key=_gpus_first_sort_key)
+    )
 
 
-def _scarcity_key(found: ResourceFinding) -> tuple[int, str]:
+def _gpus_first_sort_key(found: ResourceFinding) -> tuple[int, str]:
     return gpus_first_key(found.name)
 
 
-def _figures_of(found: ResourceFinding, nodes: NodeSuitability | None) -> Figures:
+def _requested_and_free_amounts(finding: ResourceFinding, nodes: NodeSuitability | None) -> Figures:
     if nodes is None:
-        free = FreeAmounts(int(found.free_on_best_node), int(found.free_in_cluster), 0)
+        free = FreeAmounts(int(finding.free_on_best_node), int(finding.free_in_cluster), 0)
     else:
-        free = nodes.usable_free_amounts(found)
+        free = nodes.usable_free_amounts(finding)
     return Figures(
-        name=found.name,
-        asked=to_quantity(found.name, found.asked),
-        free_on_best_node=to_quantity(found.name, free.on_best_node),
-        free_in_cluster=to_quantity(found.name, free.in_cluster),
-        free_elsewhere=to_quantity(found.name, free.elsewhere) if free.elsewhere else UNSET,
+        name=finding.name,
+        asked=to_quantity(finding.name, finding.asked),
+        free_on_best_node=to_quantity(finding.name, free.on_best_node),
+        free_in_cluster=to_quantity(finding.name, free.in_cluster),
+        free_elsewhere=to_quantity(finding.name, free.elsewhere) if free.elsewhere else UNSET,
     )
 
 
@@ -138,18 +139,18 @@ class FindingsByGroup(NamedTuple):
             above.append(finding)
         return above
 
-    def refused_with(self, found: GroupFinding) -> GroupFinding | None:
+    def refusing_ancestor(self, found: GroupFinding) -> GroupFinding | None:
         """The group above that caused the refusal of this one; None if it was refused by itself."""
         return None if found.refused_with is None else self.groups[found.refused_with]
 
 
-def extra_members_do_not_fit(found: GroupFinding) -> bool:
+def extra_members_do_not_fit(finding: GroupFinding) -> bool:
     """Whether a PodGroup has its minimum, but none of the members that were tried fit.
 
     Then a group above was refused, and the findings for this one were dropped.
     """
-    beyond = found.scheduled >= found.minimum and not found.remaining and not found.placed
-    return found.group.startswith(f"{POD_GROUP}/") and beyond and bool(found.untried)
+    beyond = finding.scheduled >= finding.minimum and not finding.remaining and not finding.placed
+    return finding.group.startswith(f"{POD_GROUP}/") and beyond and bool(finding.untried)
 
 
 def findings_by_group(state: State, recorded: RecordedAttempt | None) -> FindingsByGroup | None:

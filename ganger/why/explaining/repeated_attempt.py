@@ -40,10 +40,9 @@ class RepeatedAttempt(NamedTuple):
 
     @property
     def entity(self) -> Entity:
-        """The entity that was tried, as it was in the queue."""
         return self.state.queue.entities[self.attempt.entity]
 
-    def reproduces(self, batch: Sequence[Payload]) -> bool:
+    def reproduces_events(self, batch: Sequence[Payload]) -> bool:
         """Whether the rules of this program decide `batch`, the attempt and the events that follow it."""
         decision = decide(self.state, self.attempt.at)
         return decision is not None and with_scheduler_version(
@@ -60,26 +59,23 @@ class RepeatedAttempt(NamedTuple):
             return iter(())
         if self.entity.is_pod:
             return iter((self._try_single_pod(),))
-        outcome, usage = self._outcome(), self._node_usage()
+        outcome, usage = self._schedule_tree_again(), self._node_usage()
         placed = outcome.succeeded and outcome.placed
         return replay_placed_pods(outcome, usage) if placed else replay_refused_tree(outcome, usage, None)
 
     def unfit_shapes(self) -> tuple[ShapeFinding, ...]:
         """The members of a tree that do not fit on any node, including those of groups that were given up."""
-        return shape_findings(self._outcome())
+        return shape_findings(self._schedule_tree_again())
 
-    def starts_lean(self) -> bool:
-        """Whether the tree would have started with `siblings: lean`."""
+    def starts_with_siblings_lean(self) -> bool:
         outcome = schedule_tree(group_to_try_for(self.state, self.entity), self._node_usage(), lean=True)
         return outcome.succeeded and outcome.lean
 
-    def diagnosis(self) -> Diagnosis:
-        """The reasons why a single Pod did not fit on any node."""
+    def diagnose_single_pod(self) -> Diagnosis:
         turn = self._try_single_pod()
         return diagnose_unschedulable(turn.usage, turn.shape)
 
     def single_pod(self) -> Pod:
-        """The Pod of an attempt for a single Pod."""
         return self.state.pods[self.entity.key]
 
     def _try_single_pod(self) -> TriedPod:
@@ -94,8 +90,7 @@ class RepeatedAttempt(NamedTuple):
                 usage.forget(each, shape)
         return TriedPod(pod, shape, usage, None, None if row is None else usage.names[row])
 
-    def _outcome(self) -> GroupOutcome:
-        """The result of each group."""
+    def _schedule_tree_again(self) -> GroupOutcome:
         lean = self.state.config.siblings == "lean"
         return try_tree(group_to_try_for(self.state, self.entity), self._node_usage(), lean=lean)
 
@@ -106,11 +101,11 @@ class RepeatedAttempt(NamedTuple):
 
 
 def is_worth_repeating(analysis: Analysis) -> bool:
-    """Whether repeating the attempt adds something at level 1."""
-    return lean_could_help(analysis) or only_extras_refused(analysis)
+    """Return True if repeating the scheduling attempt adds something even at detail level 1."""
+    return siblings_lean_could_help(analysis) or only_extra_members_refused(analysis)
 
 
-def only_extras_refused(analysis: Analysis) -> bool:
+def only_extra_members_refused(analysis: Analysis) -> bool:
     """Whether a tree was refused although all groups that it needs have their minimum.
 
     Then members beyond the minimum do not fit, and the log does not say why.
@@ -119,7 +114,7 @@ def only_extras_refused(analysis: Analysis) -> bool:
     return root is not None and root.placeable is not None and root.placeable >= root.min_count
 
 
-def lean_could_help(analysis: Analysis) -> bool:
+def siblings_lean_could_help(analysis: Analysis) -> bool:
     """Whether `siblings: lean` could change the result of a refused tree.
 
     That is so if groups below the root may have more members than their minimum.

@@ -14,8 +14,7 @@ from ganger.domain.state.state import State
 _MAX_REASONS = 3
 
 
-def placements_part(finding: GroupFinding) -> tuple[Placement, ...]:
-    """Return, for each domain that was tried, why the group did not fit there."""
+def results_per_tried_domain(finding: GroupFinding) -> tuple[Placement, ...]:
     return tuple(
         Placement(
             group=finding.group,
@@ -40,16 +39,16 @@ def summarize_domains(finding: GroupFinding, *, where: str = "") -> str:
     """
     by_reason: dict[str, list[PlacementFinding]] = {}
     for each in finding.placements:
-        by_reason.setdefault(_describe_lack(each), []).append(each)
+        by_reason.setdefault(_describe_domain_refusal(each), []).append(each)
     ranked = sorted(by_reason.items(), key=lambda item: (-len(item[1]), not item[1][0].resource, item[0]))
     parts = [f"{len(alike)} {lack}{_best_domain_clause(alike)}" for lack, alike in ranked[:_MAX_REASONS]]
     left = sum(len(alike) for _, alike in ranked[_MAX_REASONS:])
     parts += [f"{left} for other reasons"] if left else []
-    domains = plural(kind_of_domain(str(finding.topology_key)))
+    domains = plural(domain_noun(str(finding.topology_key)))
     return f"0/{len(finding.placements)} {domains}{where} fit: {', '.join(parts)}"
 
 
-def best_domain(found: GroupFinding) -> PlacementFinding | None:
+def domain_closest_to_fitting(found: GroupFinding) -> PlacementFinding | None:
     """The domain that came closest to having enough, of equals the first; None if none was tried."""
     return min(found.placements, key=_nearness_sort_key, default=None)
 
@@ -63,16 +62,16 @@ def describe_tried_domain(state: State, shape: ShapeFinding) -> str:
     labels = state.nodes.facts(node).labels
     groups = state.forest.ancestor_chain(POD_GROUP, pod.group).groups
     key = next((group.topology_key for group in groups if group.topology_key is not None), None)
-    return "" if key is None or key not in labels else f"{kind_of_domain(key)} {labels[key]}"
+    return "" if key is None or key not in labels else f"{domain_noun(key)} {labels[key]}"
 
 
-def kind_of_domain(key: str) -> str:
+def domain_noun(key: str) -> str:
     """The word for one domain of a label: `rack` for `example.com/rack`. A `pod` of racks is no Pod."""
     word = key.rpartition("/")[2]
     return f"{word} domain" if find_kind(word) else word
 
 
-def _describe_lack(each: PlacementFinding) -> str:
+def _describe_domain_refusal(each: PlacementFinding) -> str:
     if not each.resource:
         return each.reason
     if int(each.free) < int(each.asked):

@@ -17,18 +17,17 @@ from ganger.why.explaining.causes import (
     cause_of_refusal,
     describe_gated_group,
 )
-from ganger.why.explaining.members_that_differ import cause_of_error
+from ganger.why.explaining.members_that_differ import cause_of_broken_tree_rule
 from ganger.why.explaining.misfits.why_none_fits import describe_main_reason
-from ganger.why.explaining.question import Question, ended_pods_by_group, group_verdict, quorum_part
+from ganger.why.explaining.question import Question, build_quorum, count_ended_pods_by_group, group_verdict
 from ganger.why.explaining.recorded_attempt import REFUSED_STATUSES, FindingsByGroup, findings_by_group
-from ganger.why.explaining.topology_domains import placements_part, summarize_domains
+from ganger.why.explaining.topology_domains import results_per_tried_domain, summarize_domains
 
 _HAS_MINIMUM_TEXT = "has its minimum, further members do not fit"
 
 
-def with_tree_details(question: Question, analysis: Analysis, group: Group) -> Analysis:
-    """`analysis` with the tree of `group`, the domains in which groups did not fit, and the cause."""
-    analysis = replace(analysis, tree=tree_part(question, group))
+def with_group_tree_and_cause(question: Question, analysis: Analysis, group: Group) -> Analysis:
+    analysis = replace(analysis, tree=build_group_tree(question, group))
     if analysis.hold is not None:
         return replace(analysis, cause=analysis.cause or cause_of_gating(question, group))
     rejected = analysis.verdict in (
@@ -36,42 +35,41 @@ def with_tree_details(question: Question, analysis: Analysis, group: Group) -> A
         VerdictKind.WAITING_ON_PREEMPTION,
         VerdictKind.PARTLY_SCHEDULED,
     )
-    found = findings_by_group(question.state, question.attempt) if rejected else None
-    if found is None:
-        return replace(analysis, cause=_cause_of_error(question, analysis))
-    cause = cause_of_refusal(question.state, found, group, question.now) or _cause_of_error(
+    findings = findings_by_group(question.state, question.attempt) if rejected else None
+    if findings is None:
+        return replace(analysis, cause=_cause_of_attempt_error(question, analysis))
+    cause = cause_of_refusal(question.state, findings, group, question.now) or _cause_of_attempt_error(
         question, analysis
     )
-    return replace(analysis, cause=cause, placements=_refused_placements(found, group))
+    return replace(analysis, cause=cause, placements=_refused_topology_domains(findings, group))
 
 
-def _cause_of_error(question: Question, analysis: Analysis) -> RootCause | None:
-    """Return the cause of the last attempt's error; None if it had none."""
+def _cause_of_attempt_error(question: Question, analysis: Analysis) -> RootCause | None:
     entity = None if analysis.entity is None else question.state.queue.entities[analysis.entity]
     if entity is None or question.attempt is None or entity.verdict is not LastOutcome.ERROR:
         return None
     fault = question.attempt.findings.fault
     if fault == TreeRule.FILTER.value:
         return cause_of_failed_filter(question.state, question.attempt.findings.shapes[-1], question.now)
-    return None if fault is None else cause_of_error(question.state, entity, TreeRule(fault))
+    return None if fault is None else cause_of_broken_tree_rule(question.state, entity, TreeRule(fault))
 
 
-def _refused_placements(found: FindingsByGroup, group: Group) -> tuple[Placement, ...]:
+def _refused_topology_domains(findings: FindingsByGroup, group: Group) -> tuple[Placement, ...]:
     """The domains in which `group`, and the groups above and below it, did not fit."""
-    own = found.groups.get(group.subject)
-    if own is None:
+    finding = findings.groups.get(group.subject)
+    if finding is None:
         return ()
-    lineage = {each.group for each in (own, *found.ancestors(own))}
+    lineage = {each.group for each in (finding, *findings.ancestors(finding))}
     return tuple(
         placement
-        for each in found.groups.values()
+        for each in findings.groups.values()
         if each.placements
-        and (each.group in lineage or any(above.group == own.group for above in found.ancestors(each)))
-        for placement in placements_part(each)
+        and (each.group in lineage or any(above.group == finding.group for above in findings.ancestors(each)))
+        for placement in results_per_tried_domain(each)
     )
 
 
-def tree_part(question: Question, group: Group) -> TreeNode | None:
+def build_group_tree(question: Question, group: Group) -> TreeNode | None:
     """The whole tree of `group`; None if it has none, or one without a root."""
     root = question.state.forest.ancestor_chain(group.kind, group.key).root
     if root is None or root.kind == POD_GROUP:
@@ -81,7 +79,9 @@ def tree_part(question: Question, group: Group) -> TreeNode | None:
         found = None
     tree = question.state.forest.tree(root)
     idle = any(not question.state.members_of(leaf.group.key).created_count for leaf in tree.leaves())
-    return _build_tree_node(question, tree, found, ended_pods_by_group(question.state) if idle else Counter())
+    return _build_tree_node(
+        question, tree, found, count_ended_pods_by_group(question.state) if idle else Counter()
+    )
 
 
 def _build_tree_node(
@@ -89,7 +89,7 @@ def _build_tree_node(
 ) -> TreeNode:
     group = tree.group
     children = tuple(_build_tree_node(question, child, findings, ended) for child in tree.children)
-    quorum = quorum_part(question, group)
+    quorum = build_quorum(question, group)
     entity = question.state.entity_of_group(group.kind, group.key)
     verdict = group_verdict(question, group, entity, ended)
     finding = None if findings is None else findings.groups.get(group.subject)
@@ -103,7 +103,7 @@ def _build_tree_node(
         min_count=group.min_count,
         created=quorum.created,
         scheduled=quorum.scheduled,
-        placeable=None if tried is None else _count_placeable(tried),
+        placeable=None if tried is None else _count_fitting_members(tried),
         topology_key=group.topology_key,
         domain=None if finding is None else finding.domain,
         refused_domains=0 if tried is None or tried.status not in REFUSED_STATUSES else len(tried.placements),
@@ -111,7 +111,7 @@ def _build_tree_node(
     )
 
 
-def _count_placeable(found: GroupFinding) -> int | None:
+def _count_fitting_members(found: GroupFinding) -> int | None:
     """Count the members of a refused group that fit: Pods of a PodGroup, groups of a composite."""
     if found.status not in REFUSED_STATUSES:
         return None
@@ -122,12 +122,11 @@ def _describe_group_state(
     question: Question,
     group: Group,
     verdict: VerdictKind,
-    found: FindingsByGroup | None,
+    findings: FindingsByGroup | None,
     tried: GroupFinding | None,
 ) -> str:
-    """The state of one group of a tree, in a few words."""
-    if tried is not None and found is not None and verdict is not VerdictKind.SCHEDULED:
-        return _describe_group_finding(found, tried)
+    if tried is not None and findings is not None and verdict is not VerdictKind.SCHEDULED:
+        return _describe_group_finding(findings, tried)
     match verdict:
         case VerdictKind.GATED:
             return describe_gated_group(question, group)
@@ -136,7 +135,7 @@ def _describe_group_state(
         case VerdictKind.WAITING_ON_BINDING:
             return "decided, waiting for its volumes or devices"
         case VerdictKind.SCHEDULED:
-            return "running" if quorum_part(question, group).scheduled else "finished"
+            return "running" if build_quorum(question, group).scheduled else "finished"
         case _:
             return "created after the last attempt"
 
@@ -144,7 +143,7 @@ def _describe_group_state(
 def _describe_group_finding(findings: FindingsByGroup, tried: GroupFinding) -> str:
     if tried.status not in REFUSED_STATUSES:
         return "fits" if tried.placed else ""
-    above = findings.refused_with(tried)
+    above = findings.refusing_ancestor(tried)
     if above is not None:
         name = above.group.rpartition("/")[2]
         if tried.placed:

@@ -12,7 +12,7 @@ from ganger.domain.kube.ages import format_duration
 from ganger.domain.workloads.jobs.reader import JobReader
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.blocking_jobs import stalled_jobs_among
-from ganger.why.checks.common.program_logs import stage_log_remedy, time_without_progress_us
+from ganger.why.checks.common.program_logs import read_stage_logs_remedy, time_without_progress_us
 from ganger.why.checks.forbidden_commands import without_forbidden_commands
 from ganger.why.checks.reported_cause import with_reported_cause
 from ganger.why.checks.started import has_started
@@ -31,15 +31,15 @@ def with_next_steps(case: Case, findings: Sequence[Finding]) -> list[Finding]:
     """`findings`, with their own steps. If no remedy may be enough, the first open cause gets a step."""
     if not (case.level and findings) or has_started(case, findings):
         return list(findings)
-    return without_forbidden_commands(case.state, _add_next_steps(case, findings))
+    return without_forbidden_commands(case.state, _with_step_for_first_cause(case, findings))
 
 
-def _add_next_steps(case: Case, findings: Sequence[Finding]) -> list[Finding]:
-    extended = [_append_steps(case, each, _specific_steps(case, each)) for each in findings]
+def _with_step_for_first_cause(case: Case, findings: Sequence[Finding]) -> list[Finding]:
+    extended = [_append_steps(case, each, _pod_slot_or_volume_steps(case, each)) for each in findings]
     causes = [each for each in extended if (each.is_blocking or each.needs_change) and not each.repeats]
     if any(not one.leaves_job_blocked for each in extended for one in each.remedies):
         return extended
-    from ganger.why.next_steps.by_code import STEPS, next_step_for, step_for_doubt
+    from ganger.why.next_steps.by_code import STEPS, next_step_for, step_for_unknown_cause
 
     if (main := extended[0]).status is Effect.UNKNOWN:
         # That cause has its own step.
@@ -47,7 +47,7 @@ def _add_next_steps(case: Case, findings: Sequence[Finding]) -> list[Finding]:
         return (
             extended
             if is_reported
-            else [_append_steps(case, main, [step_for_doubt(case, main)]), *extended[1:]]
+            else [_append_steps(case, main, [step_for_unknown_cause(case, main)]), *extended[1:]]
         )
     for cause in causes:
         # A remedy after which only another cause remains has lifted its own cause.
@@ -61,7 +61,7 @@ def _add_next_steps(case: Case, findings: Sequence[Finding]) -> list[Finding]:
     return extended
 
 
-def _specific_steps(case: Case, finding: Finding) -> Sequence[Remedy]:
+def _pod_slot_or_volume_steps(case: Case, finding: Finding) -> Sequence[Remedy]:
     """The steps that are worth showing beside other remedies."""
     if finding.stage is not Stage.SCHEDULING or not finding.needs_change:
         return ()
@@ -91,10 +91,10 @@ def with_waiting_advice(case: Case, findings: Sequence[Finding]) -> list[Finding
 
 
 def _waiting_advice(case: Case, main: Finding) -> Iterator[Remedy]:
-    """For a job without a remedy: the owner of its lock, or else that its program is overdue."""
+    """Yield advice for a job without a remedy: who owns its lock, or that a controller is overdue."""
     if main.status is not Effect.WAITS or main.code not in _AWAIT_PROGRAM:
         return
-    if owners := _lock_owners(case, main):
+    if owners := _jobs_owning_awaited_lock(case, main):
         stalled = stalled_jobs_among(case, [ref for (ref,) in owners])
         if going := [each for each in owners if each[0] not in stalled]:
             yield Remedy(kind="wait", phrase=("wait until the lock is released by ", *join_first_few(going)))
@@ -105,12 +105,12 @@ def _waiting_advice(case: Case, main: Finding) -> Iterator[Remedy]:
         refusal = (
             "; a webhook or policy may refuse its update of the Pods" if main.stage is Stage.QUEUE else ""
         )
-        yield stage_log_remedy(
+        yield read_stage_logs_remedy(
             case, main, after=f": ganger sees no progress for {format_duration(waited)}{refusal}"
         )
 
 
-def _lock_owners(case: Case, finding: Finding) -> list[tuple[Ref]]:
+def _jobs_owning_awaited_lock(case: Case, finding: Finding) -> list[tuple[Ref]]:
     """The jobs of the same kind that have not ended, and own a lock which the message names."""
     top = case.job.parts[0] if case.job.parts else None
     if top is None or top.reader is None or finding.said is None:
@@ -119,11 +119,11 @@ def _lock_owners(case: Case, finding: Finding) -> list[tuple[Ref]]:
     return [
         (Ref.parse(f"{top.ref.kind}/{key}"),)
         for key, other in sorted(case.state.read_objects.get(reader.declared.name, {}).items())
-        if key != top.ref.key and words.intersection(_locks_of(reader, other.manifest))
+        if key != top.ref.key and words.intersection(_active_lock_names(reader, other.manifest))
     ]
 
 
-def _locks_of(reader: JobReader, manifest: Mapping[str, Any]) -> tuple[str, ...]:
+def _active_lock_names(reader: JobReader, manifest: Mapping[str, Any]) -> tuple[str, ...]:
     try:
         facts = reader.parse_job(manifest)
     except ValueError:

@@ -19,9 +19,9 @@ from ganger.why.checks.common.job_parts import kubectl_describe_remedy, last_rea
 from ganger.why.checks.common.operators import kubectl_logs_command
 from ganger.why.checks.common.program_logs import (
     check_program_runs_remedy,
+    component_for_stage,
     if_it_lasts_prefix,
-    program_for_stage,
-    stage_log_remedy,
+    read_stage_logs_remedy,
 )
 
 _MORE_ROOM: Final = "add nodes that suit its Pods, or make the job smaller"
@@ -84,7 +84,7 @@ _WITHOUT_LOG: Final[Mapping[Stage, str]] = {
 
 
 def next_step_for(case: Case, finding: Finding) -> Remedy:
-    """The step of the code, or else where to look at that stage."""
+    """Return the advice for the code of `finding`, or else the logs or Events to read at its stage."""
     if (
         finding.stage is Stage.CONTROLLER
         and (probe := last_readiness_failure(case))
@@ -102,11 +102,11 @@ def next_step_for(case: Case, finding: Finding) -> Remedy:
             kind="nextStep", phrase=(when + text if finding.code == Code.SCHEDULING_NODES_CHOSEN else text,)
         )
     if stage := _OTHER_STAGE_ACTS.get(finding.code):
-        return check_program_runs_remedy(case, program_for_stage(case, stage), when)
-    return _investigation_step(case, finding, when)
+        return check_program_runs_remedy(case, component_for_stage(case, stage), when)
+    return _read_logs_or_events_step(case, finding, when)
 
 
-def step_for_doubt(case: Case, doubt: Finding) -> Remedy:
+def step_for_unknown_cause(case: Case, doubt: Finding) -> Remedy:
     """Return a step to learn what ganger cannot tell. No change is advised: no cause is known."""
     is_unread = doubt.is_about_unread or doubt.topic is Topic.PODS_NOT_READ
     if is_unread or not {UNREAD_NODES, UNREAD_PODS}.isdisjoint(doubt.not_judged):
@@ -118,18 +118,18 @@ def step_for_doubt(case: Case, doubt: Finding) -> Remedy:
     elif doubt.code in (Code.CONTROLLER_MANAGED_ELSEWHERE, Code.QUEUE_SENT_ELSEWHERE):
         text = "if the job was sent to another cluster, ask there; else check that its controller runs"
     else:
-        return _investigation_step(case, doubt)
+        return _read_logs_or_events_step(case, doubt)
     return Remedy(kind="nextStep", phrase=(text,))
 
 
-def _investigation_step(case: Case, finding: Finding, when: str = "") -> Remedy:
+def _read_logs_or_events_step(case: Case, finding: Finding, when: str = "") -> Remedy:
     if (text := _WITHOUT_LOG.get(finding.stage)) is None:
-        step = stage_log_remedy(case, finding, when)
+        step = read_stage_logs_remedy(case, finding, when)
         return step if step.subjects else replace(step, kind="nextStep")
-    return Remedy(kind="nextStep", phrase=(when, text), commands=_describe_commands(case, finding))
+    return Remedy(kind="nextStep", phrase=(when, text), commands=_kubectl_describe_commands(case, finding))
 
 
-def _describe_commands(case: Case, finding: Finding) -> tuple[str, ...]:
+def _kubectl_describe_commands(case: Case, finding: Finding) -> tuple[str, ...]:
     if finding.stage is Stage.CREATION and case.job.parts:
         return kubectl_describe_remedy(case.job.parts[0]).commands
     own = {pod.subject for pod in case.job.pods}

@@ -5,7 +5,7 @@ from itertools import islice
 
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.why.case.case import Case
-from ganger.why.case.planned_pods import planned_job
+from ganger.why.case.planned_pods import plan_job_with_all_pods
 from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods
 from ganger.why.explaining.misfits.nearly_suitable import suitability_for_pod
 
@@ -23,9 +23,8 @@ def steps_for_pod_slots(case: Case, finding: Finding) -> list[Remedy]:
 
 
 def _lacks_pod_slots(case: Case) -> bool:
-    """Whether Pod slots are what limits the job's Pods of some shape."""
     for pods, is_ahead in unplaced_pods(case):
-        state = planned_job(case).trial.state if is_ahead else case.state
+        state = plan_job_with_all_pods(case).trial.state if is_ahead else case.state
         counts = Counter(pod.spec.shape for pod in pods)
         for shape, pod in islice({pod.spec.shape: pod for pod in pods}.items(), _MAX_SHAPES):
             nodes = suitability_for_pod(state, pod, case.now)

@@ -33,13 +33,15 @@ def _steps_for_claim(case: Case, claim: VolumeClaimFacts) -> Iterator[Remedy]:
     objects, ref = case.state.volumes, Ref.parse(f"{PERSISTENT_VOLUME_CLAIM.name}/{claim.key}")
     of_class, look = objects.class_of(claim), kubectl_on_object("describe", ref)
     if claim.deleting:
-        yield _volume_step("use another claim, or create ", ref, " again when it is gone", command=look)
+        yield _fix_volume_remedy("use another claim, or create ", ref, " again when it is gone", command=look)
     elif claim.phase == "Lost" or (claim.volume and objects.volume_of(claim) is None):
-        yield _volume_step(f"create the PersistentVolume {claim.volume} for ", ref, ", or use another claim")
+        yield _fix_volume_remedy(
+            f"create the PersistentVolume {claim.volume} for ", ref, ", or use another claim"
+        )
     elif claim.is_bound:
         return
     elif claim.volume:
-        yield _volume_step(
+        yield _fix_volume_remedy(
             "make the volume that ", ref, " names available to it, or use another claim", command=look
         )
     elif available_volumes(objects, claim.request):
@@ -49,7 +51,7 @@ def _steps_for_claim(case: Case, claim: VolumeClaimFacts) -> Iterator[Remedy]:
     elif not of_class.has_provisioner:
         yield _create_volume_step(claim, ref)
     elif not of_class.waits_for_consumer:
-        yield _volume_step(
+        yield _fix_volume_remedy(
             f"check that {of_class.provisioner} runs, and read the Events of ", ref, command=look
         )
 
@@ -63,42 +65,44 @@ def _steps_for_missing_class(case: Case, claim: VolumeClaimFacts, ref: Ref) -> I
             return  # the class may well exist
         others = first_few(get_close_matches(wanted, classes, 1) or usable)
         instead = (", or create ", ref, f" again with a class that exists ({others})") if others else ()
-        yield _volume_step(f"create StorageClass {wanted}", *instead)
+        yield _fix_volume_remedy(f"create StorageClass {wanted}", *instead)
         return
     manifest = _read_manifest(case, PERSISTENT_VOLUME_CLAIM, claim.key)
     annotations = manifest["metadata"].get("annotations") or {}
     if (manifest.get("spec") or {}).get("storageClassName") == "" or CLASS_ANNOTATION in annotations:
-        yield _volume_step(
+        yield _fix_volume_remedy(
             "create ", ref, ' again with a StorageClass: the name "" turns off the default class'
         )
     elif usable:
-        yield from _steps_to_set_class(case, ref, usable)
+        yield from _steps_to_set_storage_class(case, ref, usable)
     elif is_unread:
-        yield _volume_step(
+        yield _fix_volume_remedy(
             "set a StorageClass in ", ref, ", or ask your administrator for a default StorageClass"
         )
     else:
-        yield _volume_step("install a provisioner of volumes, and make its StorageClass the default")
+        yield _fix_volume_remedy("install a provisioner of volumes, and make its StorageClass the default")
     yield _create_volume_step(claim, ref)
 
 
-def _steps_to_set_class(case: Case, ref: Ref, usable: list[str]) -> Iterator[Remedy]:
+def _steps_to_set_storage_class(case: Case, ref: Ref, usable: list[str]) -> Iterator[Remedy]:
     every = case.state.volumes.classes
     defaults = [name for name in every if is_default_class(_read_manifest(case, STORAGE_CLASS, name))]
     name = next((each for each in usable if each in defaults), usable[0])
     which = f"StorageClass {name}" if len(usable) == 1 else f"a StorageClass such as {name}"
-    yield _volume_step(
+    yield _fix_volume_remedy(
         f"set {which} in ", ref, command=kubectl_set_field(ref, ("spec", "storageClassName"), name)
     )
     if not defaults:
         mark = f"{DEFAULT_CLASS_ANNOTATIONS[0]}=true"
         command = kubectl_on_object("annotate", Ref(STORAGE_CLASS.name, "", name), mark, "--overwrite")
-        yield _volume_step(f"make {which} the default, for all claims that name no class", command=command)
+        yield _fix_volume_remedy(
+            f"make {which} the default, for all claims that name no class", command=command
+        )
 
 
 def _create_volume_step(claim: VolumeClaimFacts, ref: Ref) -> Remedy:
     name = claim.request.storage_class
-    return _volume_step(
+    return _fix_volume_remedy(
         f"create a PersistentVolume {f'of class {name}' if name else 'without a class'} that matches ", ref
     )
 
@@ -108,5 +112,5 @@ def _read_manifest(case: Case, kind: Kind, key: str) -> Mapping[str, Any]:
     return case.manifests_at([position])[position]
 
 
-def _volume_step(*phrase: str | Ref, command: str = "") -> Remedy:
+def _fix_volume_remedy(*phrase: str | Ref, command: str = "") -> Remedy:
     return Remedy(kind="fixVolume", phrase=phrase, commands=(command,) if command else ())

@@ -43,7 +43,7 @@ def kai_queues(state: State, manifests_at: ManifestsAt) -> QueuesOfSystem:
 
 
 def _with_fair_share(queue: QuotaQueue, share: ByResource) -> QuotaQueue:
-    text = {name: to_quantity(_unit_resource(name), amount) for name, amount in share.items()}
+    text = {name: to_quantity(_resource_for_formatting(name), amount) for name, amount in share.items()}
     figures = (replace(each, fair_share=text.get(each.resource)) for each in queue.figures)
     return replace(queue, figures=tuple(figures))
 
@@ -69,7 +69,7 @@ def _list_queues(
 
 
 def _build_quota_queue(system: str, tree: GangQueues, queue: GangQueue, limit: ByResource) -> QuotaQueue:
-    own, chain = tree.gangs_in(queue.name), tree.path_to_root(queue.name)
+    gangs, chain = tree.gangs_in(queue.name), tree.path_to_root(queue.name)
     parent = queue.parent if queue.parent in tree.queues and chain[-1].parent not in tree.queues else None
     notes = [f"its state is {queue.state}"] if queue.state != "Open" else []
     if queue.parent != parent:
@@ -80,17 +80,19 @@ def _build_quota_queue(system: str, tree: GangQueues, queue: GangQueue, limit: B
         name=queue.name,
         parent=parent,
         parent_kind=parent and "Queue",
-        figures=tuple(_resource_figures(tree, queue, limit)),
-        holders=tuple(_build_quota_job(each, each.allocated) for each in own if each.allocated),
+        figures=tuple(_quota_figures_by_resource(tree, queue, limit)),
+        holders=tuple(_build_quota_job(each, each.allocated) for each in gangs if each.allocated),
         waiters=tuple(
-            _build_quota_job(each, _waiting_amounts(each)) for each in own if _waiting_amounts(each)
+            _build_quota_job(each, _waiting_amounts(each)) for each in gangs if _waiting_amounts(each)
         ),
-        namespaces=tuple(sorted({each.job.split("/")[1] for each in own})),
+        namespaces=tuple(sorted({each.job.split("/")[1] for each in gangs})),
         notes=tuple(notes),
     )
 
 
-def _resource_figures(tree: GangQueues, queue: GangQueue, limit: ByResource) -> Iterator[QuotaFigures]:
+def _quota_figures_by_resource(
+    tree: GangQueues, queue: GangQueue, limit: ByResource
+) -> Iterator[QuotaFigures]:
     """Yield a queue's figures by resource. None is `lent`: neither system records whose quota is used."""
     gangs = tree.gangs_under(queue.name)
     allocated, waiting = (
@@ -100,7 +102,7 @@ def _resource_figures(tree: GangQueues, queue: GangQueue, limit: ByResource) -> 
     for name in sorted({*queue.quota, *limit, *allocated, *waiting}, key=gpus_first_key):
         quota, used = queue.quota.get(name), max(allocated.get(name, 0), queue.reported.get(name, 0))
         figures = quota_figures(
-            _unit_resource(name),
+            _resource_for_formatting(name),
             quota=quota,
             limit=limit.get(name),
             used=used,
@@ -121,13 +123,14 @@ def _build_quota_job(gang: QueuedGang, amounts: ByResource) -> QuotaJob:
     return QuotaJob(
         job=gang.job,
         amounts=tuple(
-            replace(quota_amount(_unit_resource(each), amounts[each]), resource=each) for each in names
+            replace(quota_amount(_resource_for_formatting(each), amounts[each]), resource=each)
+            for each in names
         ),
         since=rfc3339(gang.since),
         priority=gang.priority,
     )
 
 
-def _unit_resource(resource: str) -> str:
+def _resource_for_formatting(resource: str) -> str:
     """Return the resource whose unit `resource` has: KAI's GPUs are in thousandths, as cpu is."""
     return CPU if resource == GPU else resource

@@ -30,7 +30,7 @@ def kueue_queues(state: State) -> QueuesOfSystem:
     """List Kueue's ClusterQueues and cohorts. A cohort sums all below it, also what is not lent."""
     reading = kueue_reading(state)
     listed = _KueueListing(state, QuotaTree(reading.objects))
-    notes = dict.fromkeys((*map(_not_understood_note, reading.faults), *listed.notes()))
+    notes = dict.fromkeys((*map(_invalid_object_note, reading.faults), *listed.notes()))
     return QueuesOfSystem(tuple(map(listed.build_queue, listed.tree.nodes)), tuple(notes))
 
 
@@ -47,7 +47,7 @@ class _KueueListing:
         self._namespaces: dict[QuotaNode, set[str]] = defaultdict(set)
         self._without_queue = 0
         for node in tree.nodes:
-            self._add_up_the_tree(
+            self._add_to_node_and_ancestors(
                 self._nominal,
                 node,
                 {pair: tree.nominal_quota(node, pair) for pair in tree.flavor_resources(node)},
@@ -60,7 +60,9 @@ class _KueueListing:
 
     def build_queue(self, node: QuotaNode) -> QuotaQueue:
         parent, spec = self.tree.parent(node), self._objects.cluster_queues.get(node.name)
-        pairs = sorted({*self._nominal[node], *self._used[node], *self._waiting[node]}, key=_pair_sort_key)
+        pairs = sorted(
+            {*self._nominal[node], *self._used[node], *self._waiting[node]}, key=_flavor_resource_sort_key
+        )
         return QuotaQueue(
             system="Kueue",
             kind=node.kind,
@@ -69,7 +71,7 @@ class _KueueListing:
             parent_kind=None if parent is None else parent.kind,
             figures=()
             if self.tree.cohort_cycle(node)
-            else tuple(self._pair_figures(node, pair) for pair in pairs),
+            else tuple(self._flavor_resource_figures(node, pair) for pair in pairs),
             holders=tuple(self._holders[node]),
             waiters=tuple(self._waiters[node]),
             namespaces=tuple(sorted(self._namespaces[node])),
@@ -103,20 +105,20 @@ class _KueueListing:
             self._without_queue += 1
             return
         amounts = reserved.usage if reserved else _requests_by_flavor(workload, queue)
-        self._add_up_the_tree(self._used if reserved else self._waiting, queue.node, amounts)
+        self._add_to_node_and_ancestors(self._used if reserved else self._waiting, queue.node, amounts)
         self._namespaces[queue.node].add(workload.namespace)
         job = QuotaJob(
             job=job_of_workload(self._state.read_objects[KUEUE_WORKLOAD.name][workload.key]).subject,
             amounts=tuple(
                 quota_amount(pair.resource, amounts[pair], pair.flavor)
-                for pair in sorted(amounts, key=_pair_sort_key)
+                for pair in sorted(amounts, key=_flavor_resource_sort_key)
             ),
             since=rfc3339(reserved.since_us if reserved else workload.queue_order_time_us),
             priority=workload.priority,
         )
         (self._holders if reserved else self._waiters)[queue.node].append(job)
 
-    def _add_up_the_tree(
+    def _add_to_node_and_ancestors(
         self,
         sums: Mapping[QuotaNode, Counter[FlavorResource]],
         node: QuotaNode,
@@ -125,7 +127,7 @@ class _KueueListing:
         for each in self.tree.path_to_root(node):
             sums[each].update(more)
 
-    def _pair_figures(self, node: QuotaNode, pair: FlavorResource) -> QuotaFigures:
+    def _flavor_resource_figures(self, node: QuotaNode, pair: FlavorResource) -> QuotaFigures:
         tree, nominal = self.tree, self._nominal[node][pair]
         kept_below = nominal - tree.subtree_quota(node, pair)
         figures = quota_figures(
@@ -150,7 +152,7 @@ class _KueueListing:
                 yield f"It admits nothing: ResourceFlavor {flavor} does not exist."
 
 
-def _not_understood_note(fault: QueueStop) -> str:
+def _invalid_object_note(fault: QueueStop) -> str:
     """Describe an invalid object. All readers get the note, so it names nothing in a namespace."""
     if "/" in fault.name:
         return f"A {fault.kind} is not understood, so figures can be wrong."
@@ -175,5 +177,5 @@ def _workload_sort_key(workload: KueueWorkload) -> tuple[int, int, str]:
     return -workload.priority, reserved.since_us if reserved else workload.queue_order_time_us, workload.key
 
 
-def _pair_sort_key(pair: FlavorResource) -> tuple[bool, str, tuple[int, str]]:
+def _flavor_resource_sort_key(pair: FlavorResource) -> tuple[bool, str, tuple[int, str]]:
     return not pair.flavor, pair.flavor, gpus_first_key(pair.resource)

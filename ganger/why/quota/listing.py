@@ -112,7 +112,7 @@ class QuotaListing(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     not_watched: tuple[str, ...] | UnsetType = UNSET
 
 
-def with_depths(queues: Iterable[QuotaQueue]) -> Iterator[tuple[int, QuotaQueue]]:
+def queues_with_tree_depth(queues: Iterable[QuotaQueue]) -> Iterator[tuple[int, QuotaQueue]]:
     """The queues of a listing, each with the number of those above it."""
     depths: dict[tuple[str, str, str] | None, int] = {}
     for queue in queues:
@@ -131,7 +131,7 @@ def quota_figures(
     lent: int = 0,
     waiting: int = 0,
 ) -> QuotaFigures:
-    """The figures for amounts in base units."""
+    """Build a queue's quota and usage of one resource as quantities, from amounts in base units."""
     return QuotaFigures(
         flavor=flavor,
         resource=resource,
@@ -145,5 +145,5 @@ def quota_figures(
 
 
 def quota_amount(resource: str, amount: int, flavor: str = "") -> QuotaAmount:
-    """An amount in base units."""
+    """Build a quantity of a resource from an amount in base units."""
     return QuotaAmount(flavor=flavor, resource=resource, amount=to_quantity(resource, amount))

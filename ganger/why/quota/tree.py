@@ -22,7 +22,7 @@ _QUEUE_KINDS: Final = (
 
 
 def has_queues(state: State) -> bool:
-    """Whether a queue of any system was read."""
+    """Return True if a queue of Kueue, Volcano or KAI was read."""
     return any(state.read_objects.get(kind) for kind in _QUEUE_KINDS)
 
 
@@ -57,7 +57,7 @@ def filter_listing(
     queues, notes = listing.queues, listing.notes
     if sees is not None:
         own = [each for each in queues if any(sees(f"Namespace/{name}") for name in each.namespaces)]
-        queues = tuple(_hide_unseen_names(each, sees) for each in _with_ancestors(own, queues))
+        queues = tuple(_redact_hidden_namespaces(each, sees) for each in _with_ancestors(own, queues))
         if listing.queues and not queues:
             notes = ("No LocalQueue or gang in your namespaces names a queue that was read.", *notes)
     if queue is not None:
@@ -120,7 +120,7 @@ def _with_ancestors(some: Iterable[QuotaQueue], every: Sequence[QuotaQueue]) -> 
     return [each for each in every if each.identity in included]
 
 
-def _hide_unseen_names(queue: QuotaQueue, sees: Callable[[str], bool]) -> QuotaQueue:
+def _redact_hidden_namespaces(queue: QuotaQueue, sees: Callable[[str], bool]) -> QuotaQueue:
     def redact_jobs(jobs: Iterable[QuotaJob]) -> tuple[QuotaJob, ...]:
         return tuple(each if each.job and sees(each.job) else replace(each, job=None) for each in jobs)
 

@@ -14,26 +14,26 @@ from ganger.why.remedies.judging import verify_remedy
 
 
 def quota_and_nodes_remedy(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> Remedy | None:
-    """A remedy that stops no Pod and leaves the job as it is; None if none is enough. Raises CutOff.
+    """Return a remedy that only adds quota and nodes; None if none is enough. Raises `BudgetExhausted`.
 
     Kueue has a raise for each flavor. The nodes are found on a copy that has the quota.
     """
-    in_queue = [[each] for each in _quota_raises_at(Stage.QUEUE, findings)] or [[]]
+    in_queue = [[each] for each in _raise_quota_remedies_at(Stage.QUEUE, findings)] or [[]]
     for raises in in_queue:
-        whole = _complete_with_nodes(
-            case, findings, [*raises, *_quota_raises_at(Stage.CREATION, findings)[:1]], budget
+        whole = _add_nodes_until_job_starts(
+            case, findings, [*raises, *_raise_quota_remedies_at(Stage.CREATION, findings)[:1]], budget
         )
         if whole is not None and not (whole.remains or whole.evicts):
             return whole
     return None
 
 
-def _quota_raises_at(stage: Stage, findings: Sequence[Finding]) -> list[Remedy]:
+def _raise_quota_remedies_at(stage: Stage, findings: Sequence[Finding]) -> list[Remedy]:
     proposed = (each for finding in findings if finding.stage is stage for each in finding.remedies)
     return [each for each in proposed if each.kind == "raiseQuota" and each.edits and not each.evicts]
 
 
-def _complete_with_nodes(
+def _add_nodes_until_job_starts(
     case: Case, findings: Sequence[Finding], parts: list[Remedy], budget: SearchBudget
 ) -> Remedy | None:
     if (
@@ -44,12 +44,12 @@ def _complete_with_nodes(
     if (after := case.after_edits([edit for each in parts for edit in each.edits])) is None:
         return None
     search = JobSearch(after, budget)
-    found = search.find_changes(search_more_nodes) if search.lacks_nodes else None
-    if found is not None and found.cut_off:
+    helpful = search.find_changes(search_more_nodes) if search.lacks_nodes else None
+    if helpful is not None and helpful.is_incomplete:
         raise BudgetExhausted
     return (
-        verify_remedy(case, findings, _merge_remedies([*parts, *found.changes]), budget)
-        if found and found.changes
+        verify_remedy(case, findings, _merge_remedies([*parts, *helpful.changes]), budget)
+        if helpful and helpful.changes
         else None
     )
 

@@ -30,30 +30,30 @@ from ganger.why.case.job_edits import (
     delete_jobs_remedy,
     fewer_pods_remedy,
     follow_up_step_clause,
-    lower_at_source_remedy,
     lower_job_minimum_remedy,
+    lower_minimum_at_source_remedy,
     template_edits,
 )
-from ganger.why.case.planned_pods import PlannedJob, is_about_job
-from ganger.why.checks.awaited.ending_jobs import frees_room_for_own_pods
-from ganger.why.checks.awaited.stalled_jobs import job_end_edits
+from ganger.why.case.planned_pods import PlannedJob, is_asked_about_whole_job
+from ganger.why.checks.awaited.ending_jobs import can_bind_pods_one_by_one
+from ganger.why.checks.awaited.stalled_jobs import edits_simulating_job_end
 from ganger.why.checks.common.free_room import FreeRoom
 from ganger.why.counterfactuals.search_context import combine_remedies
 
 _JOB = BatchJobReader.declared
 
 
-def to_job_remedy(case: Case, plan: PlannedJob, found: Remedy) -> Remedy | None:
+def to_job_remedy(case: Case, plan: PlannedJob, change: Remedy) -> Remedy | None:
     """Translate a search result for the user, with commands; None if it only edits planned objects."""
     objects = _RemedyTranslator(case, plan)
-    parts = [objects.translate(each) for each in found.parts or (found,)]
+    parts = [objects.translate(each) for each in change.parts or (change,)]
     if None in parts:
         return None
     distinct = {each.phrase: each for each in parts if each is not None}  # unlike Pods can have one template
-    whole = replace(combine_remedies(*distinct.values()), evicts=found.evicts)
+    whole = replace(combine_remedies(*distinct.values()), evicts=change.evicts)
     if any(each.kind == "resubmit" for each in distinct.values()):
         whole = replace(whole, edits=())  # the other parts alone would seem to be not enough
-    is_one_by_one = len(plan.pods) > 1 and (plan.gang is not None or frees_room_for_own_pods(case))
+    is_one_by_one = len(plan.pods) > 1 and (plan.gang is not None or can_bind_pods_one_by_one(case))
     return with_victims_clause(case, whole, are_examples=is_one_by_one)
 
 
@@ -65,20 +65,20 @@ def with_victims_clause(
     The victims `are_examples` if the scheduler preempts for each Pod by itself, unlike a trial.
     """
     victims = (case.state.pods[key] for key in remedy.evicts if key in case.state.pods)
-    if not (jobs := jobs or _jobs_of(case, victims)):
+    if not (jobs := jobs or _distinct_owning_jobs(case, victims)):
         return remedy
     preempts = " (preempts jobs such as " if are_examples else " (preempts "
     return replace(remedy, phrase=(*remedy.phrase, preempts, *join_first_few((ref,) for ref in jobs), ")"))
 
 
-def _jobs_of(case: Case, records: Iterable[Pod | Group]) -> list[Ref]:
+def _distinct_owning_jobs(case: Case, records: Iterable[Pod | Group]) -> list[Ref]:
     return list(dict.fromkeys(case.job_of(each) for each in records))
 
 
-def shrink_to_bound_remedy(case: Case, plan: PlannedJob) -> Remedy | None:
+def shrink_to_bound_pods_remedy(case: Case, plan: PlannedJob) -> Remedy | None:
     """Make a job of single Pods as small as it is now. The search cannot find that: no Pod starts by it."""
     job = case.job
-    if not is_about_job(case) or not job.bound or job.groups:
+    if not is_asked_about_whole_job(case) or not job.bound or job.groups:
         return None
     # A test makes the Pods anew from their templates, without what their operator has added to these.
     if FreeRoom(case.state, is_empty=True).count_fitting_pods(job.pending) == 0 < len(job.pending):
@@ -91,24 +91,24 @@ class _RemedyTranslator:
 
     def __init__(self, case: Case, plan: PlannedJob) -> None:
         self._case, self._plan = case, plan
-        self._top = case.job.parts[0] if is_about_job(case) else None
+        self._top = case.job.parts[0] if is_asked_about_whole_job(case) else None
         facts = None if self._top is None else self._top.facts
         self._roles = () if facts is None else facts.roles
 
     def translate(self, change: Remedy) -> Remedy | None:
-        if change.pods and (self._top is not None or self._edits_planned_object(change)):
+        if change.pods and (self._top is not None or self._edits_uncreated_object(change)):
             return self._template_remedy(change)
-        if (of_job := _move_to_group_source(self._case, change)) is not None:
+        if (of_job := _retarget_to_job_or_workload(self._case, change)) is not None:
             return of_job
         if (
             change.kind == LOWER_MINIMUM
-            and (in_label := lower_at_source_remedy(self._case, change)) is not None
+            and (in_label := lower_minimum_at_source_remedy(self._case, change)) is not None
         ):
             return in_label
         if change.kind == LOWER_MINIMUM and not can_lower_group_minimum(self._case, change.subjects[0]):
             fewer = fewer_pods_remedy(self._case, by=int(change.before or 0) - int(change.after or 0))
             return fewer or lower_job_minimum_remedy(self._case, change)
-        if self._edits_planned_object(change):
+        if self._edits_uncreated_object(change):
             return None
         if change.kind == "delete" and (
             self._top is not None or any(map(self._has_controller, change.subjects))
@@ -116,12 +116,12 @@ class _RemedyTranslator:
             return self._delete_jobs_remedy(change)
         return replace(change, commands=kubectl_commands_for(self._case, change.edits))
 
-    def _edits_planned_object(self, change: Remedy) -> bool:
+    def _edits_uncreated_object(self, change: Remedy) -> bool:
         """Whether `change` edits what exists only on the Trial."""
         made = {*self._plan.roles, self._plan.gang}
-        return any(key in made for edit in change.edits for key in _keys_in(edit))
+        return any(key in made for edit in change.edits for key in _edited_object_keys(edit))
 
-    def _has_user_minimum(self, subject: str) -> bool:
+    def _is_native_gang(self, subject: str) -> bool:
         group = self._case.state.group_of(subject)
         return group is not None and not group.foreign and group.policy == "gang"
 
@@ -132,7 +132,9 @@ class _RemedyTranslator:
         if Ref.parse(subject).kind not in SCHEDULED_KINDS:
             return True
         group = None if subject.startswith("Pod/") else self._case.state.group_of(subject)
-        return group is not None and (group.foreign or _jobs_of(self._case, [group])[0].kind != group.kind)
+        return group is not None and (
+            group.foreign or _distinct_owning_jobs(self._case, [group])[0].kind != group.kind
+        )
 
     def _deletion_targets(self, job: Ref) -> list[Ref]:
         """`job`, or its Pods if it is only the group that another system has for them."""
@@ -145,7 +147,7 @@ class _RemedyTranslator:
         state = self._case.state
         jobs = [each for subject in change.subjects for each in self._deletion_targets(Ref.parse(subject))]
         # That frees their quota, too.
-        edits = dict.fromkeys((*change.edits, *job_end_edits(self._case, jobs)))
+        edits = dict.fromkeys((*change.edits, *edits_simulating_job_end(self._case, jobs)))
         remedy = delete_jobs_remedy([view_of(state, self._case.manifests_at, ref) for ref in jobs], edits)
         is_bare = all(ref.kind in SCHEDULED_KINDS for ref in jobs)  # else its Pods would be made again
         if remedy.commands or not is_bare:
@@ -161,10 +163,10 @@ class _RemedyTranslator:
         """
         ref, top = self._case.ref, self._top
         of_pods = [edit for edit in change.edits if isinstance(edit, ChangeObject | RecreateObjects)]
-        roles = self._roles_of(change.pods)
+        roles = self._roles_of_pods(change.pods)
         groups = [each for edit in of_pods if isinstance(edit, RecreateObjects) for each in edit.others]
         edits = change.edits
-        if top is not None and not any(self._has_user_minimum("/".join(each)) for each in groups):
+        if top is not None and not any(self._is_native_gang("/".join(each)) for each in groups):
             rewrite = partial(self._rewrite_template, of_pods[0].rewrite)
             if of_job := template_edits(top, [role.path for role in roles], rewrite):
                 if change.kind == "dropConstraint" and not self._changes_template(roles, of_pods[0].rewrite):
@@ -185,7 +187,7 @@ class _RemedyTranslator:
         commands = kubectl_commands_for(self._case, edits) if ref.kind == POD_GROUP else ()
         return replace(change, phrase=phrase, edits=edits, subjects=(ref.subject,), commands=commands)
 
-    def _roles_of(self, keys: Sequence[str]) -> list[PodRole]:
+    def _roles_of_pods(self, keys: Sequence[str]) -> list[PodRole]:
         if len(self._roles) < 2:
             return list(self._roles)
         labels = {self._plan.trial.state.pods[key].labels for key in keys}
@@ -201,7 +203,6 @@ class _RemedyTranslator:
         return spec
 
     def _changes_template(self, roles: Sequence[PodRole], rewrite: Rewrite) -> bool:
-        """Whether `rewrite` changes the template of one of `roles`."""
         specs = [role.template["spec"] for role in roles if role.template]
         pods = [{"kind": POD.name, "metadata": {}, "spec": deepcopy(spec)} for spec in specs]
         for pod in pods:
@@ -214,7 +215,7 @@ class _RemedyTranslator:
         template["spec"] = pod["spec"]
 
 
-def _keys_in(edit: Edit) -> Iterator[str]:
+def _edited_object_keys(edit: Edit) -> Iterator[str]:
     if isinstance(edit, RecreateObjects):
         yield from (*edit.pods, *(key for _, key in edit.others))
     elif isinstance(edit, ChangeObject | DeleteObject):
@@ -226,16 +227,20 @@ def _keys_in(edit: Edit) -> Iterator[str]:
 # The controller writes minCount back, and makes a deleted PodGroup again as it was. Source: KEP-5547.
 
 
-def _move_to_group_source(case: Case, change: Remedy) -> Remedy | None:
+def _retarget_to_job_or_workload(case: Case, change: Remedy) -> Remedy | None:
     """Move a change of a Job's PodGroup to the Job or its Workload; None for any other change."""
     if change.kind not in (LOWER_MINIMUM, "dropConstraint") or change.pods or not change.subjects:
         return None
-    if (source := _group_source(case, change.subjects[0])) is None:
+    if (source := _job_or_workload_of_group(case, change.subjects[0])) is None:
         return None
     ref, where = source
     edits, size = change.edits, int(change.after or 0)
     if any(part.ref == ref and part.facts for part in case.job.parts):
-        rewrite = partial(_set_minimum, size) if change.kind == LOWER_MINIMUM else _drop_topology
+        rewrite = (
+            partial(_set_job_min_count, size)
+            if change.kind == LOWER_MINIMUM
+            else _drop_job_topology_constraint
+        )
         edits = (*edits, ChangeObject(_JOB.name, ref.key, rewrite))
     change = replace(change, subjects=(ref.subject,), edits=edits)
     if change.kind != LOWER_MINIMUM:
@@ -248,7 +253,7 @@ def _move_to_group_source(case: Case, change: Remedy) -> Remedy | None:
     return replace(change, commands=(command,))
 
 
-def _group_source(case: Case, subject: str) -> tuple[Ref, Phrase] | None:
+def _job_or_workload_of_group(case: Case, subject: str) -> tuple[Ref, Phrase] | None:
     """The Job or the Workload from which the Job controller has made a group, and the words for it."""
     group = case.state.group_of(subject)
     if group is None or group.foreign or group.kind != POD_GROUP:
@@ -272,11 +277,11 @@ def _group_source(case: Case, subject: str) -> tuple[Ref, Phrase] | None:
     return workload, (f"the template {made_from['templateName']} in ", workload)
 
 
-def _drop_topology(job: Manifest) -> None:
+def _drop_job_topology_constraint(job: Manifest) -> None:
     job["spec"].get("scheduling", {}).pop("schedulingConstraints", None)
 
 
-def _set_minimum(size: int, job: Manifest) -> None:
+def _set_job_min_count(size: int, job: Manifest) -> None:
     parent = job["spec"]
     for name in MIN_COUNT[:-1]:
         parent = parent.setdefault(name, {})

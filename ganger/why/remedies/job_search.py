@@ -17,10 +17,10 @@ from ganger.domain.state.queue import Entity
 from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.domain.workloads.read_kinds.published_policy import published_policy
 from ganger.why.case.case import Case
-from ganger.why.case.planned_pods import is_about_job, kueue_node_selector, planned_job
-from ganger.why.checks.awaited.ending_jobs import job_will_end, pods_that_will_end, running_job_of
-from ganger.why.checks.common.free_room import shrinking_remedy_kinds
-from ganger.why.counterfactuals.goal import goal_for
+from ganger.why.case.planned_pods import is_asked_about_whole_job, kueue_node_selector, plan_job_with_all_pods
+from ganger.why.checks.awaited.ending_jobs import bound_pods_that_will_end, job_will_end, running_job_of
+from ganger.why.checks.common.free_room import remedy_kinds_for_oversized_job
+from ganger.why.counterfactuals.goal import start_goal_for
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.counterfactuals.search_context import OtherJob, SearchContext
 from ganger.why.counterfactuals.trials import TrialResult
@@ -32,8 +32,8 @@ from ganger.why.counterfactuals.would_help import (
     find_helpful_changes,
     waiting_entity,
 )
-from ganger.why.trial.setbacks import relies_on_healing
-from ganger.why.trial.trial import Trial, interrupted_by
+from ganger.why.trial.setbacks import relies_on_node_recovery
+from ganger.why.trial.trial import Trial, budget_interrupts_cel
 from ganger.worker.object_views import SystemClass, as_admission_object, visible_record_of
 
 _EDITS_FOR_ONE_TRY: Final = 100
@@ -43,21 +43,23 @@ _MAX_HOLD_CANDIDATES: Final = 8
 
 
 class JobSearch:
-    """Searches on the `plan` of `case`. `own` has the keys of the job's Pods, if a job was asked about.
+    """Searches for changes that get a job's Pods onto nodes. `own` has their keys, if `case` is a job's.
 
     If `case` is a copy of the Case that was `asked` about, the other jobs are read from that one.
     """
 
     def __init__(self, case: Case, budget: SearchBudget, asked: Case | None = None) -> None:
         self._case, self._budget, self._asked = case, budget, asked or case
-        self.plan = plan = planned_job(case)
-        self.own = {*plan.roles, *(pod.key for pod in case.job.pods)} if is_about_job(case) else set()
+        self.plan = plan = plan_job_with_all_pods(case)
+        self.own = (
+            {*plan.roles, *(pod.key for pod in case.job.pods)} if is_asked_about_whole_job(case) else set()
+        )
         self._goal = Ref.parse(plan.entity.name) if self.own and plan.entity else case.ref
         self._trial = plan.trial
         self._outcome = ""
         if plan.entity is None:
             return
-        self._trial = trial = _under_published_policy(plan.trial, plan.entity)
+        self._trial = trial = _fork_with_published_policy(plan.trial, plan.entity)
         if case.state.observed is not None and plan.entity.gate is None:
             self._outcome = trial.decide(trial.state.queue.entities[plan.entity.name]).attempt.outcome
 
@@ -79,14 +81,14 @@ class JobSearch:
         """
         return self._search_on(self._trial, only or (SINGLE_CHANGES if has_repairs else ()))
 
-    def find_repairs(self) -> HelpfulChanges:
+    def find_changes_after_jobs_end(self) -> HelpfulChanges:
         """Return the changes with which the job starts once the running jobs have ended."""
         trial = self._trial_after_jobs_end
         return HelpfulChanges() if trial is self._trial else self._search_on(trial, REPAIRS)
 
     def shrinking_remedy_kinds(self) -> frozenset[str]:
         """Return the kinds of remedy that make the job smaller, if it exceeds a node or the cluster."""
-        return shrinking_remedy_kinds(self.plan.trial.state, self.plan.pods, self._case.job)
+        return remedy_kinds_for_oversized_job(self.plan.trial.state, self.plan.pods, self._case.job)
 
     def never_gets_nodes(self) -> bool:
         """Return True if the job is refused even after all jobs have ended that can."""
@@ -100,8 +102,10 @@ class JobSearch:
     def _trial_after_jobs_end(self) -> Trial:
         """Return a Trial without the jobs that can end, and without any room reserved or kept for them."""
         state, entity = self._trial.state, self.plan.entity
-        own = {pod.key for pod in self._case.job.pods if pod.node is None or pod.deletion is None}
-        pods = [pod for pod in self._case.cached_for_all_jobs(pods_that_will_end) if pod.key in state.pods]
+        own_keys = {pod.key for pod in self._case.job.pods if pod.node is None or pod.deletion is None}
+        pods = [
+            pod for pod in self._case.cached_for_all_jobs(bound_pods_that_will_end) if pod.key in state.pods
+        ]
         for other in state.queue.entities.values():
             if other.name in state.gpu.holds or (
                 state.nominated and any(p.nominated for p in state.pending_pods_of(other))
@@ -110,12 +114,15 @@ class JobSearch:
         pods = [
             pod
             for pod in pods
-            if pod.key not in own and (pod.deletion or not entity or state.entity_name(pod) != entity.name)
+            if pod.key not in own_keys
+            and (pod.deletion or not entity or state.entity_name(pod) != entity.name)
         ]
         if not pods:
             return self._trial
         trial = self._trial.fork()
-        trial.assume(PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node) for pod in pods)
+        trial.apply_events(
+            PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node) for pod in pods
+        )
         others = (name for name in trial.state.gpu.vacancies if entity and name != entity.name)
         short = [name.split("/", 1) for name in others if trial.state.group_of(name) is not None]
         trial.edit(
@@ -137,7 +144,6 @@ class JobSearch:
 
 
 def other_job_of(case: Case, pod: Pod) -> OtherJob:
-    """Return the job of a running `pod`, as a search sees it."""
     ref = running_job_of(case, pod)
     return OtherJob(ref.subject, case.for_other_job(ref).job.pods, partial(job_will_end, case, ref))
 
@@ -177,9 +183,9 @@ def search_changes_on(
             f"{kind}/{key}" if pod.key in job else owning_job_of(trial.manifest_at(pod.manifest)["metadata"])
         )
 
-    if (own := waiting_entity(state, kind, key)) is None:
+    if (entity := waiting_entity(state, kind, key)) is None:
         return HelpfulChanges()
-    goal = goal_for(state, kind, key)
+    goal = start_goal_for(state, kind, key)
 
     def try_edits(edits: Sequence[Edit]) -> TrialResult:
         budget.spend(1 + len(edits) // _EDITS_FOR_ONE_TRY)
@@ -189,28 +195,33 @@ def search_changes_on(
         except Refused:
             return TrialResult(started=False)
         evicted = changed.run(goal, budget)
-        if evicted is None or relies_on_healing(
-            state, changed.state, own, changed.payloads[len(trial.payloads) :]
+        if evicted is None or relies_on_node_recovery(
+            state, changed.state, entity, changed.payloads[len(trial.payloads) :]
         ):
             return TrialResult(started=False)
         return TrialResult(started=True, evicted=evicted)
 
-    with interrupted_by(budget):
+    with budget_interrupts_cel(budget):
         return find_helpful_changes(
-            SearchContext(state, own, stored_manifest, workload_of, job_of, imposed), try_edits, budget, only
+            SearchContext(state, entity, stored_manifest, workload_of, job_of, imposed),
+            try_edits,
+            budget,
+            only,
         )
 
 
 def try_preempt_others(trial: Trial, kind: str, key: str, budget: SearchBudget) -> Remedy | None:
-    """`--preempt-others`, if the object, which is refused on `trial`, starts only with it. Raises CutOff."""
+    """Return the remedy `--preempt-others` if the object starts only with it. Raises `BudgetExhausted`."""
     state = trial.state
     if state.observed is None or all(map(state.may_evict, state.pods.values())):
         return None
     if waiting_entity(state, kind, key) is None:
         return None
     budget.spend()
-    allowed = trial.fork().assume(state.observed.scheduler_change_events(state.schedules, evicts_others=True))
-    if (evicted := allowed.run(goal := goal_for(allowed.state, kind, key), budget)) is None:
+    allowed = trial.fork().apply_events(
+        state.observed.scheduler_change_events(state.schedules, evicts_others=True)
+    )
+    if (evicted := allowed.run(goal := start_goal_for(allowed.state, kind, key), budget)) is None:
         return None
     if all(state.may_evict(state.pods[pod]) for pod in evicted if pod in state.pods):
         return None
@@ -219,7 +230,7 @@ def try_preempt_others(trial: Trial, kind: str, key: str, budget: SearchBudget) 
     return Remedy(kind="preemptOthers", phrase=("run ganger schedule with --preempt-others",), evicts=evicted)
 
 
-def _under_published_policy(original: Trial, goal: Entity) -> Trial:
+def _fork_with_published_policy(original: Trial, goal: Entity) -> Trial:
     """A fork of `original`, with the policy `gpu` and its holds if the scheduler of `goal` has it.
 
     Without the store of `ganger schedule`, the holds are found anew, by the policy on its Lease.
@@ -229,7 +240,9 @@ def _under_published_policy(original: Trial, goal: Entity) -> Trial:
     if not (pod and state.observed and published and published.is_gpu and (policy := published.gpu_settings)):
         return original.fork()
     config = replace(state.config, gpu=policy, retry="onChange")
-    trial = original.fork().assume([*state.observed.scheduler_change_events((pod.spec.scheduler,)), config])
+    trial = original.fork().apply_events(
+        [*state.observed.scheduler_change_events((pod.spec.scheduler,)), config]
+    )
     if (same := trial.state.queue.entities.get(goal.name)) is None or same.gate != goal.gate:
         return original.fork()  # ganger schedule groups or gates these Pods in another way
     ready = (each for each in trial.state.queue.entities.values() if each.gate is None)
@@ -238,7 +251,7 @@ def _under_published_policy(original: Trial, goal: Entity) -> Trial:
     ]:
         attempt = trial.decide(trial.state.queue.entities[entity.name]).attempt
         if attempt.outcome == "unschedulable":
-            held = next_hold_decision(trial.assume([attempt]).state, trial.now, trial.decide)
+            held = next_hold_decision(trial.apply_events([attempt]).state, trial.now, trial.decide)
             if held is not None and held.attempt.outcome == "unschedulable":
-                trial.assume(held.payloads)
+                trial.apply_events(held.payloads)
     return trial

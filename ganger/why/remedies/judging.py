@@ -9,16 +9,16 @@ from ganger.domain.findings.codes import BEHIND_CODES, Code
 from ganger.domain.findings.finding import WAIT_FOR_JOBS, Effect, Finding, Remedy, Stage
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
-from ganger.why.case.planned_pods import is_about_job, planned_job
+from ganger.why.case.planned_pods import is_asked_about_whole_job, plan_job_with_all_pods
 from ganger.why.checks.awaited.ending_jobs import (
+    cause_that_outlasts_other_jobs,
     fits_when_jobs_end,
-    persistent_cause,
     waits_only_for_other_jobs,
 )
 from ganger.why.checks.runner import findings_of
 from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.trial.setbacks import relies_on_healing
-from ganger.why.trial.trial import interrupted_by
+from ganger.why.trial.setbacks import relies_on_node_recovery
+from ganger.why.trial.trial import budget_interrupts_cel
 
 _UNRELIABLE: Final = ("it would need a node that may refuse its Pods, or the capacity of a stuck Pod",)
 
@@ -29,12 +29,12 @@ def verify_remedy(case: Case, findings: Sequence[Finding], remedy: Remedy, budge
     If `remedy` says `then_waits`, a search has shown that the job fits once the running jobs have ended.
     """
     budget.spend()
-    with interrupted_by(budget):
+    with budget_interrupts_cel(budget):
         if (after := case.after_edits(remedy.edits)) is None:
             return replace(remedy, then_waits=False)
         left = remaining_findings(after, findings)
-        remedy = _unprove_if_needs_healing(
-            _with_kueue_victims(mark_result(remedy, left), case, after), case, after
+        remedy = _unprove_if_needs_recovery(
+            _with_kueue_victims(with_test_result(remedy, left), case, after), case, after
         )
         only_lacks_room = all(each.lacks_what_others_use for each in left if each.needs_change)
         if remedy.remains in ((), _UNRELIABLE) or not only_lacks_room or remedy.kind == WAIT_FOR_JOBS:
@@ -49,26 +49,26 @@ def waiting_cannot_help(case: Case, findings: Sequence[Finding]) -> bool:
     """Return True if the checks or a count show that the end of other jobs is not enough."""
     if not waits_only_for_other_jobs(findings):
         return findings[0].needs_change and findings[0].is_used_by_others is False
-    return persistent_cause(findings) is not None or case.cached(fits_when_jobs_end) is False
+    return cause_that_outlasts_other_jobs(findings) is not None or case.cached(fits_when_jobs_end) is False
 
 
-def check_other_stages(case: Case, findings: Sequence[Finding], remedy: Remedy) -> Remedy:
+def verify_against_other_stages(case: Case, findings: Sequence[Finding], remedy: Remedy) -> Remedy:
     """Judge a remedy that placed the Pods by the checks of the other stages. This uses no budget."""
     unit = case.unit
     if not remedy.edits and not remedy.evicts:
         return remedy
-    if remedy.evicts and unit is not None and (system := unit.reported.system) and system.schedules:
+    if remedy.evicts and unit is not None and (system := unit.reported.gang_system) and system.schedules:
         return remedy  # whether it preempts is in its configuration, which is not read
     others = [each for each in findings if each.stage is not Stage.SCHEDULING]
-    needs_checks = is_about_job(case) or sum(each.needs_change for each in findings) > 1
+    needs_checks = is_asked_about_whole_job(case) or sum(each.needs_change for each in findings) > 1
     needs_checks |= unit is not None and unit.dry_run.has_unmodelled_fields
     after = case.after_edits(remedy.edits) if needs_checks else None
     if after is None:
-        return replace(mark_result(remedy, others), remains=())
+        return replace(with_test_result(remedy, others), remains=())
     left = remaining_findings(after, findings)
     if remedy.evicts:  # no check waits for the victims to end
         left = [each for each in left if each.stage is not Stage.SCHEDULING]
-    return mark_result(remedy, left)
+    return with_test_result(remedy, left)
 
 
 def remaining_findings(after: Case, before: Sequence[Finding]) -> list[Finding]:
@@ -88,31 +88,30 @@ def remaining_findings(after: Case, before: Sequence[Finding]) -> list[Finding]:
     return [*(each for each in before if each.code == Code.CONTROLLER_CIRCLE), *left]
 
 
-def mark_result(remedy: Remedy, left: Sequence[Finding]) -> Remedy:
+def with_test_result(remedy: Remedy, left: Sequence[Finding]) -> Remedy:
     """Set `proved` and `remains` from the findings `left`. It is no proof if ganger cannot tell.
 
     No kubelet runs on a copy. So what one has reported neither proves nor disproves a remedy.
     """
     blocking = [each for each in left if each.needs_change or each.code == Code.SCHEDULING_PREEMPTION_PAUSED]
     remains = next((each.summary for each in blocking if each.stage is not Stage.STARTUP), ())
-    return replace(remedy, proved=not (blocking or any(map(doubts_placement, left))), remains=remains)
+    return replace(remedy, proved=not (blocking or any(map(is_placement_unknown, left))), remains=remains)
 
 
-def doubts_placement(finding: Finding) -> bool:
-    """Whether `finding` says that ganger cannot tell if the Pods get nodes."""
+def is_placement_unknown(finding: Finding) -> bool:
     is_unknown = finding.status is Effect.UNKNOWN and not finding.is_about_unread
     return is_unknown and (finding.stage is Stage.SCHEDULING or finding.code == Code.QUEUE_NOT_JUDGED)
 
 
-def _unprove_if_needs_healing(remedy: Remedy, case: Case, after: Case) -> Remedy:
+def _unprove_if_needs_recovery(remedy: Remedy, case: Case, after: Case) -> Remedy:
     """Withdraw the proof if the job then needs a node that refuses it, or the room of a stuck Pod."""
     setbacks = case.state.gpu.setbacks
     if not (remedy.proved and (setbacks.stuck or setbacks.has_refusing_nodes)):
         return remedy
-    if (plan := planned_job(after)).entity is None or plan.entity.gate is not None:
+    if (plan := plan_job_with_all_pods(after)).entity is None or plan.entity.gate is not None:
         return remedy
     bindings = plan.trial.decide(plan.entity).bindings
-    if relies_on_healing(case.state, plan.trial.state, plan.entity, bindings):
+    if relies_on_node_recovery(case.state, plan.trial.state, plan.entity, bindings):
         return replace(remedy, proved=False, remains=_UNRELIABLE)
     return remedy
 
@@ -123,7 +122,9 @@ def _with_kueue_victims(remedy: Remedy, case: Case, after: Case) -> Remedy:
         return remedy
     keys = [each.workload for each in queued.admission.victims]
     if remedy.proved and remedy.kind != WAIT_FOR_JOBS and (before := queued_workload(case)) is not None:
-        evicted = (each for each in queued.settlement.evicted if each not in before.settlement.evicted)
+        evicted = (
+            each for each in queued.predicted_cycles.evicted if each not in before.predicted_cycles.evicted
+        )
         keys += [each.workload for each in evicted if each.workload not in keys]
     if not keys:
         return remedy

@@ -31,7 +31,7 @@ from ganger.why.checks.awaited.ending_jobs import (
 )
 from ganger.why.counterfactuals.protected_pods import HIGHEST_USER_PRIORITY
 from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
-from ganger.why.remedies.judging import check_other_stages, verify_remedy, waiting_cannot_help
+from ganger.why.remedies.judging import verify_against_other_stages, verify_remedy, waiting_cannot_help
 from ganger.why.remedies.side_effects import with_side_effects
 
 _NOT_FIXED_BY_ROOM: Final = (
@@ -79,7 +79,7 @@ def with_remedies(
     A remedy is `proved` only if no stage still blocks after it. Otherwise it says what `remains`.
     """
     if budget is None or not case.level:
-        return RemedyResults(list(findings), fitting=_kinds_to_fit_quota(findings))
+        return RemedyResults(list(findings), fitting=_remedy_kinds_to_fit_quota(findings))
     try:
         if isinstance(budget, SearchBudget):
             budget.scale_to_cluster(case.state)
@@ -96,7 +96,7 @@ class _RemedyTests:
         self._case, self._findings, self._budget = case, list(findings), budget
         self._not_tried: dict[str, None] = {}
         self._waiting = WaitOutcome.NOT_TESTED
-        self._fitting = _kinds_to_fit_quota(findings)
+        self._fitting = _remedy_kinds_to_fit_quota(findings)
 
     def run(self) -> RemedyResults:
         findings = [
@@ -105,14 +105,14 @@ class _RemedyTests:
             )
             for each in self._with_wait_remedy()
         ]
-        with self._tolerating_failure("more quota with more nodes"):
-            findings = self._with_quota_and_nodes(findings)
+        with self._skip_search_on_failure("more quota with more nodes"):
+            findings = self._with_quota_and_nodes_remedy(findings)
         index = next((index for index, each in enumerate(findings) if _needs_remedy_search(each)), None)
         if index is not None and not self._waits_for_stuck_member():
             known = {(each.kind, each.subjects) for finding in findings for each in finding.remedies}
-            with self._tolerating_failure("changes of the nodes and of the job"):
+            with self._skip_search_on_failure("changes of the nodes and of the job"):
                 for found in filter(
-                    None, (_adapt_to_gang_queue(self._case, each) for each in self._search_remedies())
+                    None, (_adapt_to_volcano_or_kai(self._case, each) for each in self._search_remedies())
                 ):
                     if (found.kind, found.subjects) not in known:
                         findings[index] = replace(
@@ -124,7 +124,7 @@ class _RemedyTests:
         # The Pods of namespaces that were not read may have the room, and a dry run may use avoided nodes.
         is_unsure = self._case.unit is not None and self._case.unit.reported.mentions_avoided_nodes
         if is_unsure or lacks_other_namespaces(self._case.state, for_certain=True):
-            findings = list(map(_without_proof, findings))
+            findings = list(map(_with_remedies_unproved, findings))
         failures = (
             f"the search for {name} failed with {error}, which is a fault of ganger"
             for name, error in self._budget.failures.items()
@@ -134,7 +134,7 @@ class _RemedyTests:
         )
 
     @contextmanager
-    def _tolerating_failure(self, name: str) -> Iterator[None]:
+    def _skip_search_on_failure(self, name: str) -> Iterator[None]:
         """Go on without the search `name` if it fails, or if the budget ends."""
         try:
             with self._budget.catching_errors(name):
@@ -150,7 +150,7 @@ class _RemedyTests:
         if waits_only_for_other_jobs(findings) and not self._waits_for_stuck_member():
             from ganger.why.remedies.waiting import search_wait_remedy
 
-            with self._tolerating_failure("jobs to wait for"):
+            with self._skip_search_on_failure("jobs to wait for"):
                 self._waiting, wait = search_wait_remedy(case, findings, self._budget)
                 main, *others = (
                     replace(
@@ -169,13 +169,15 @@ class _RemedyTests:
         is_stuck = any(each.code == Code.SCHEDULING_MEMBER_STUCK for each in self._findings)
         return is_stuck and bool(self._case.job.missing)
 
-    def _with_quota_and_nodes(self, findings: list[Finding]) -> list[Finding]:
+    def _with_quota_and_nodes_remedy(self, findings: list[Finding]) -> list[Finding]:
         """Add a combined remedy if the job lacks quota, and no proposed raise is enough by itself.
 
         A raise whose test was cut off does not count as enough.
         """
         cause = next((each for each in findings if _lacks_quota_or_nodes(each)), None)
-        raises = (each for finding in findings for each in finding.remedies if _is_sufficient_addition(each))
+        raises = (
+            each for finding in findings for each in finding.remedies if _only_adds_enough_capacity(each)
+        )
         if cause is None or any(each.proved or not self._not_tried for each in raises):
             return findings
         from ganger.why.remedies.across_stages import quota_and_nodes_remedy
@@ -191,13 +193,17 @@ class _RemedyTests:
         """Yield `remedies` with their side effects and rivals, whatever is left of the budget."""
         case = self._case
         for remedy in remedies:
-            with self._tolerating_failure(f"the effects of {remedy.kind}"):
+            with self._skip_search_on_failure(f"the effects of {remedy.kind}"):
                 if (
                     _drops_unmodelled_request(case, remedy)
                     or (found := with_side_effects(case, remedy)) is None
                 ):
                     continue
-                if found.edits and (found.proved or found.kind == WAIT_FOR_JOBS) and case.cached(_has_rivals):
+                if (
+                    found.edits
+                    and (found.proved or found.kind == WAIT_FOR_JOBS)
+                    and case.cached(_may_other_jobs_wait)
+                ):
                     from ganger.why.remedies.rival_jobs import check_against_rivals
 
                     found = check_against_rivals(case, self._findings[0], found)
@@ -205,7 +211,7 @@ class _RemedyTests:
 
     def _verify_if_needed(self, remedy: Remedy) -> Remedy:
         if not remedy.proved and (remedy.edits or remedy.kind == WAIT_FOR_RETRY):
-            with self._tolerating_failure("tests of the other changes"):
+            with self._skip_search_on_failure("tests of the other changes"):
                 return verify_remedy(self._case, self._findings, remedy, self._budget)
         return remedy
 
@@ -215,22 +221,22 @@ class _RemedyTests:
         A job that cannot start is repaired for the cluster after the running jobs have ended. So it is not
         made as small as the room that happens to be free.
         """
-        from ganger.why.remedies.job_remedies import shrink_to_bound_remedy, to_job_remedy
+        from ganger.why.remedies.job_remedies import shrink_to_bound_pods_remedy, to_job_remedy
         from ganger.why.remedies.job_search import JobSearch
 
         case, search = self._case, JobSearch(self._case, self._budget)
         if not search.lacks_nodes:
             return
-        with self._tolerating_failure("--preempt-others"):
+        with self._skip_search_on_failure("--preempt-others"):
             if (flag := search.preempt_others_remedy()) is not None:
-                yield check_other_stages(case, self._findings, flag)
+                yield verify_against_other_stages(case, self._findings, flag)
         is_hopeless = self._waiting is WaitOutcome.IN_VAIN or waiting_cannot_help(case, self._findings)
         is_hopeless = is_hopeless or (
             self._waiting is WaitOutcome.UNKNOWN and can_run_pods_sequentially(case)
         )
         if is_hopeless:
             self._fitting |= search.shrinking_remedy_kinds()
-        repairs = search.find_repairs() if is_hopeless else None
+        repairs = search.find_changes_after_jobs_end() if is_hopeless else None
         now = search.find_changes(has_repairs=bool(repairs and repairs.changes))
         self._not_tried |= dict.fromkeys(now.not_tried)
         later = {each.kind: each for each in (repairs.changes if repairs else ())}
@@ -239,16 +245,16 @@ class _RemedyTests:
                 continue
             later.pop(tried.kind, None)
             if search.own.isdisjoint(tried.evicts) and (remedy := to_job_remedy(case, search.plan, tried)):
-                yield check_other_stages(case, self._findings, remedy)
+                yield verify_against_other_stages(case, self._findings, remedy)
         for tried in later.values():
             if not tried.evicts and (remedy := to_job_remedy(case, search.plan, tried)) is not None:
                 yield self._verify_if_needed(replace(remedy, then_waits=True))
-        smaller = shrink_to_bound_remedy(case, search.plan)
+        smaller = shrink_to_bound_pods_remedy(case, search.plan)
         if smaller is not None and all(each.kind != smaller.kind for each in (*now.changes, *later.values())):
             yield from (each for each in (self._verify_if_needed(smaller),) if each.proved)
 
 
-def _has_rivals(case: Case) -> bool:
+def _may_other_jobs_wait(case: Case) -> bool:
     """Return False if no other Pod waits, and no queue or quota gates one."""
     state, own = case.state, {pod.key for pod in case.job.pods}
     waiting = (pod for pod in state.pods.values() if pod.node is None and not pod.terminal)
@@ -258,7 +264,7 @@ def _has_rivals(case: Case) -> bool:
     return has_queues or any(pod.key not in own for pod in waiting)
 
 
-def _kinds_to_fit_quota(findings: Sequence[Finding]) -> frozenset[str]:
+def _remedy_kinds_to_fit_quota(findings: Sequence[Finding]) -> frozenset[str]:
     return (
         SHRINKING_KINDS if any(each.never and each.code in QUOTA_CODES for each in findings) else frozenset()
     )
@@ -271,7 +277,7 @@ def _lacks_quota_or_nodes(finding: Finding) -> bool:
     return finding.code in BEFORE_NODES_CODES and finding.needs_change
 
 
-def _is_sufficient_addition(remedy: Remedy) -> bool:
+def _only_adds_enough_capacity(remedy: Remedy) -> bool:
     """Whether `remedy` only adds quota or nodes, stops no Pod, and no test speaks against it."""
     is_harmless = _ADDING_KINDS.issuperset(remedy.kind.split("+")) and not remedy.evicts
     return is_harmless and bool(remedy.edits) and not remedy.remains
@@ -284,7 +290,7 @@ def _without_useless_remedies(finding: Finding) -> Finding:
     return replace(finding, remedies=useful) if has_better else finding
 
 
-def _without_proof(finding: Finding) -> Finding:
+def _with_remedies_unproved(finding: Finding) -> Finding:
     return replace(
         finding,
         remedies=tuple(replace(each, proved=False, rivals=(), caveat=()) for each in finding.remedies),
@@ -310,9 +316,9 @@ def _drops_unmodelled_request(case: Case, remedy: Remedy) -> bool:
     if remedy.kind not in ("changeScheduler", "dropRequest") or case.state.observed is None:
         return False
     from ganger.domain.workloads.gang_systems.registry import ADAPTERS
-    from ganger.why.case.planned_pods import planned_job
+    from ganger.why.case.planned_pods import plan_job_with_all_pods
 
-    plan, state = planned_job(case), case.state
+    plan, state = plan_job_with_all_pods(case), case.state
     pods = {pod.spec: pod for pod in (*case.job.pending, *plan.pods)}.values()
     pods_of_others = [pod for pod in pods if pod.spec.scheduler not in (DEFAULT_SCHEDULER, *state.schedules)]
     if remedy.kind == "dropRequest":
@@ -328,21 +334,28 @@ def _drops_unmodelled_request(case: Case, remedy: Remedy) -> bool:
     )
 
 
-def _adapt_to_gang_queue(case: Case, remedy: Remedy) -> Remedy | None:
+def _adapt_to_volcano_or_kai(case: Case, remedy: Remedy) -> Remedy | None:
     """Adapt a remedy of the search to the rules of Volcano and KAI; None if it cannot work there.
 
     Both preempt only within a Queue, and compare the priorities of PodGroups, which their Pods need not have.
     KAI spares jobs that are not preemptible. Source: `actions/preempt` of both.
     """
     unit, state, raises = case.unit, case.state, "raisePriority" in remedy.kind.split("+")
-    if not (raises or remedy.evicts) or unit is None or unit.group is None or unit.reported.system is None:
+    if (
+        not (raises or remedy.evicts)
+        or unit is None
+        or unit.group is None
+        or unit.reported.gang_system is None
+    ):
         return remedy
     from ganger.domain.quota.kai import exceeded_kai_limits, is_preemptible
     from ganger.domain.workloads.queues.kai import KAI_QUEUES
     from ganger.domain.workloads.queues.volcano import VOLCANO_QUEUES
-    from ganger.why.counterfactuals.higher_priority import higher_priority_text
+    from ganger.why.counterfactuals.higher_priority import higher_priority_text_prefix
 
-    reader = {each.system: each for each in (KAI_QUEUES, VOLCANO_QUEUES)}.get(unit.reported.system.system)
+    reader = {each.system: each for each in (KAI_QUEUES, VOLCANO_QUEUES)}.get(
+        unit.reported.gang_system.system
+    )
     if reader is None or any(pod.spec.scheduler in state.schedules for pod in unit.pods):
         return remedy
     tree = reader.read(state, case.manifests_at)
@@ -371,5 +384,5 @@ def _adapt_to_gang_queue(case: Case, remedy: Remedy) -> Remedy | None:
         return None  # with that priority it is not preemptible, and must fit the quota
     if str(value) == remedy.after:
         return remedy
-    phrase = (higher_priority_text(example), *remedy.phrase[1:])
+    phrase = (higher_priority_text_prefix(example), *remedy.phrase[1:])
     return replace(remedy, phrase=phrase, edits=(), before=str(own.priority), after=str(value))

@@ -27,13 +27,13 @@ from ganger.domain.state.refused_entities import Demand
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
-from ganger.why.case.planned_pods import PlannedJob, is_about_job, planned_job
+from ganger.why.case.planned_pods import PlannedJob, is_asked_about_whole_job, plan_job_with_all_pods
 from ganger.why.checks.competing_jobs import (
     CompetingJobs,
     competing_jobs_for,
     competitors_in_gang_queue,
-    job_in_question,
-    job_of_waiting,
+    job_of_asked_object,
+    job_of_pod_or_entity,
     scheduling_order_key,
 )
 from ganger.why.counterfactuals.rivals import (
@@ -52,7 +52,7 @@ _MAX_TRIED_RIVALS: Final = 16
 
 
 class _Rival(NamedTuple):
-    """The `demand` of another `job`. It has no `entity` if it is in no queue of the scheduler yet."""
+    """Another waiting job and its `demand`. It has no `entity` if the scheduler has not queued it yet."""
 
     job: Ref
     demand: Demand
@@ -61,14 +61,14 @@ class _Rival(NamedTuple):
 
 
 def check_against_rivals(case: Case, cause: Finding, remedy: Remedy) -> Remedy:
-    """Return `remedy`, which lifts `cause` for the job alone, with its `rivals` or its `gains`."""
+    """Return `remedy` with the jobs that can take the freed room first, or else with those it helps too."""
     if (after := _case_after_remedy(case, remedy)) is None:
         return remedy
     queue = competing_jobs_for(case, cause) or CompetingJobs()
     if takers := _rivals_taking_quota(case, after, cause, remedy, queue):
         ahead = [each for each in queue.ahead if each in takers]
         return _with_rival_caveat(remedy, ahead, takers, "quota")
-    if (plan := planned_job(after)).entity is None or plan.entity.gate is not None:
+    if (plan := plan_job_with_all_pods(after)).entity is None or plan.entity.gate is not None:
         return remedy
     rivals = [
         *_rivals_waiting_for_nodes(case, plan, remedy),
@@ -127,13 +127,13 @@ def _case_after_remedy(case: Case, remedy: Remedy) -> Case | None:
     if (after := case.after_edits(remedy.edits)) is None:
         return None
     gone = [after.state.pods[key] for key in remedy.evicts if key in after.state.pods]
-    top = case.job.parts[0].reader if is_about_job(case) else None
+    top = case.job.parts[0].reader if is_asked_about_whole_job(case) else None
     if top is not None and harm_of(remedy) >= Harm.RECREATES and _requires_resubmit(remedy):
         gone += () if top.rolls_out else after.job.bound
     if not gone:
         return after
     deletions = (PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node) for pod in gone)
-    return after.on_trial(after.trial().assume(deletions))
+    return after.in_trial_state(after.trial().apply_events(deletions))
 
 
 # Quota
@@ -157,9 +157,9 @@ def _rivals_taking_quota(
     is_strict = queued.queue.queueing_strategy == "StrictFIFO"
     if is_anew and is_strict and (behind_all := [*queue.ahead, *queue.behind]):
         return behind_all
-    settled = queued.settlement
+    settled = queued.predicted_cycles
     if is_anew or _frees_room_gradually(remedy):
-        settled = queued.settlement_of_others
+        settled = queued.predicted_cycles_of_others
     elif queued.workload.key in settled.admitted:
         return (
             []
@@ -186,8 +186,8 @@ def _strict_fifo_rivals(queued: "QueuedWorkload") -> list[str]:
     strict = {name for name, each in objects.cluster_queues.items() if each.queueing_strategy == "StrictFIFO"}
     return [
         key
-        for key, admission in (queued.settlement_of_others.admitted.items() if strict else ())
-        if admission.cluster_queue in strict and key not in queued.settlement.admitted
+        for key, admission in (queued.predicted_cycles_of_others.admitted.items() if strict else ())
+        if admission.cluster_queue in strict and key not in queued.predicted_cycles.admitted
     ]
 
 
@@ -199,11 +199,15 @@ def _rivals_admitted_by_kueue(
         return
     from ganger.domain.quota.cycles import run_until_settled
     from ganger.domain.workloads.queues.kueue.reading import kueue_reading
-    from ganger.why.case.kueue.placing import shape_in_flavors
+    from ganger.why.case.kueue.placing import pod_shape_with_flavors
     from ganger.why.case.kueue.queued_workload import KueueSnapshot
 
     queued, queues = queued_workload(after), after.cached_for_all_jobs(KueueSnapshot)
-    settled = run_until_settled(queues.objects, queues.room.fits) if queued is None else queued.settlement
+    settled = (
+        run_until_settled(queues.objects, queues.topology_room.fits)
+        if queued is None
+        else queued.predicted_cycles
+    )
     own = () if queued is None else [each.key for each in (queued.workload, *queued.waiting_siblings)]
     is_placed_by_kueue = any(key in settled.admitted for key in own)
     for key, admission in settled.admitted.items():
@@ -219,7 +223,7 @@ def _rivals_admitted_by_kueue(
                 spec.get("schedulerName") or DEFAULT_SCHEDULER,
             )
             demand = single_pods_demand(
-                shape_in_flavors(pods, flavors), admission.counts[pods.name], priority, scheduler
+                pod_shape_with_flavors(pods, flavors), admission.counts[pods.name], priority, scheduler
             )
             job = case.cached_for_all_jobs(KueueSnapshot).job_of(key)
             yield _Rival(job, demand, job in queue.ahead)
@@ -230,16 +234,16 @@ def _rivals_admitted_by_kueue(
 
 def _rivals_waiting_for_nodes(case: Case, plan: PlannedJob, remedy: Remedy) -> list[_Rival]:
     """Return the rivals in queue order. Later jobs count too, unless nodes are held for this job."""
-    state, own, job = plan.trial.state, plan.entity, job_in_question(case)
-    assert own is not None
+    state, own_entity, job = plan.trial.state, plan.entity, job_of_asked_object(case)
+    assert own_entity is not None
     waits = case.unit.entity if case.unit is not None and not _requires_resubmit(remedy) else None
-    own_place = (-own.priority + 1,) if waits is None else scheduling_order_key(case, waits)
-    keeps_order = own.name in state.gpu.holds
+    own_place = (-own_entity.priority + 1,) if waits is None else scheduling_order_key(case, waits)
+    keeps_order = own_entity.name in state.gpu.holds
     rivals = []
-    for waiting, demand in waiting_rivals(state, own):
+    for waiting, demand in waiting_rivals(state, own_entity):
         entity = waiting if isinstance(waiting, Entity) else None
         before = waiting if entity is None else case.state.queue.entities.get(entity.name)
-        if before is None or ((other := job_of_waiting(case, before)) == job and case.ref == job):
+        if before is None or ((other := job_of_pod_or_entity(case, before)) == job and case.ref == job):
             continue
         place = scheduling_order_key(case, before)
         if place < own_place or not (keeps_order and entity):
@@ -279,7 +283,7 @@ def _with_nodes_for_jobs_ahead(
     if remedy.kind != "addNodes" or remedy.for_job is None or len(remedy.subjects) > 1:
         return remedy
     new = next(state.nodes.facts(name) for name in state.node_records if name not in case.state.node_records)
-    more = rivalry.nodes_needed(
+    more = rivalry.new_nodes_needed(
         Counter(each.demand for each in ahead), new, cluster_size - remedy.for_job - 1
     )
     if more is None:
@@ -299,9 +303,9 @@ def _jobs_also_helped(case: Case, plan: PlannedJob, rivals: Sequence[_Rival]) ->
     ]
     if not helped or plan.entity is None:
         return ()
-    trial = plan.trial.fork().assume(plan.trial.decide(plan.entity).payloads)
+    trial = plan.trial.fork().apply_events(plan.trial.decide(plan.entity).payloads)
     for name in (each.entity.name for each in helped[:_MAX_TRIED_RIVALS] if each.entity):
         decision = trial.decide(trial.state.queue.entities[name])
-        trial.assume(decision.payloads if decision.bindings else ())
+        trial.apply_events(decision.payloads if decision.bindings else ())
     waiting = {each.job for each in rivals if each.entity and each.entity.name in trial.state.queue.entities}
     return tuple(sorted({each.job.subject for each in helped if each.job not in waiting}))

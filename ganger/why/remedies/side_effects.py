@@ -18,13 +18,13 @@ from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.job_gpus import loss_if_stopped
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.ending_jobs import running_job_of
-from ganger.why.checks.competing_jobs import job_in_question
+from ganger.why.checks.competing_jobs import job_of_asked_object
 from ganger.why.counterfactuals.protected_pods import ProtectedPods
 from ganger.why.trial.setbacks import is_termination_overdue
 
 
 def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
-    """`remedy` with its `loses`; None if it ends a Pod of the job itself, or a protected one.
+    """Return `remedy` with the work that other jobs lose; None if it ends an own or a protected Pod.
 
     The job's own preemptor is never stopped. No remedy deletes a job whose Pods are all terminating.
     A test removes a deleted Pod at once, so it proves nothing if that Pod is stuck.
@@ -42,12 +42,12 @@ def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
     if not ended:
         return remedy
     by_job = _pods_by_job(case, stopped)
-    if job_in_question(case) in by_job or any(
-        case.cached(_protected_pods).must_stay(pods, are_idle=remedy.stops_no_work)
+    if job_of_asked_object(case) in by_job or any(
+        case.cached(_protected_pods).must_keep_running(pods, are_idle=remedy.stops_no_work)
         for pods in _pods_by_job(case, ended).values()
     ):
         return None
-    if any(_are_its_preemptor(case, pods) for pods in by_job.values()):
+    if any(_have_preempted_the_job(case, pods) for pods in by_job.values()):
         return None
     loses = (loss_if_stopped(case, job.subject, pods) for job, pods in sorted(by_job.items()))
     return replace(remedy, loses=tuple(loses))
@@ -61,9 +61,9 @@ def _pods_by_job(case: Case, pods: Iterable[Pod]) -> dict[Ref, list[Pod]]:
 
 
 def _protected_pods(case: Case) -> ProtectedPods:
-    from ganger.why.case.planned_pods import planned_job
+    from ganger.why.case.planned_pods import plan_job_with_all_pods
 
-    plan = planned_job(case)
+    plan = plan_job_with_all_pods(case)
     return ProtectedPods(
         case.state, plan.pods, lambda pod: owning_job_of(plan.trial.manifest_at(pod.manifest)["metadata"])
     )
@@ -84,17 +84,17 @@ def _pods_ended_by(case: Case, remedy: Remedy) -> list[Pod]:
     return [pod for pod in pods if pod.node is not None and not pod.terminal]
 
 
-def _are_its_preemptor(case: Case, pods: Sequence[Pod]) -> bool:
+def _have_preempted_the_job(case: Case, pods: Sequence[Pod]) -> bool:
     """Whether a preemption of the job names `pods` of one other job, their group or their owner."""
-    if not (named := case.cached(_named_in_preemptions)):
+    if not (named := case.cached(_possible_preemptor_names)):
         return False
     records: list[Pod | Group] = [*pods, *(root for pod in pods if (root := root_group_of(case.state, pod)))]
     owner = owning_job_of(case.manifests_at([pods[0].manifest])[pods[0].manifest]["metadata"])
     return owner in named or any(not named.isdisjoint((each.uid, each.key, each.subject)) for each in records)
 
 
-def _named_in_preemptions(case: Case) -> set[str]:
-    """Subjects from the log, and the words of messages: kube-scheduler and Kueue give a uid, KAI a key."""
+def _possible_preemptor_names(case: Case) -> set[str]:
+    """Return all words that may name the job's preemptor: kube-scheduler and Kueue give a uid, KAI a key."""
     cluster, state, ref = case.cluster, case.state, case.ref
     if state.observed is None:
         return set()

@@ -19,19 +19,19 @@ from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.blocking_jobs import wait_for_jobs_remedy
 from ganger.why.checks.awaited.ending_jobs import (
     WaitOutcome,
+    bound_pods_that_will_end,
+    can_bind_pods_one_by_one,
     can_run_pods_sequentially,
-    fits_on_flavor_nodes,
-    frees_room_for_own_pods,
+    fits_flavor_nodes_when_jobs_end,
     job_will_end,
-    pods_that_will_end,
     running_job_of,
 )
-from ganger.why.counterfactuals.deletions import search_ending_jobs
+from ganger.why.counterfactuals.deletions import search_jobs_to_wait_for
 from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
 from ganger.why.counterfactuals.trials import minimal_subset
 from ganger.why.remedies.job_remedies import with_victims_clause
 from ganger.why.remedies.job_search import JobSearch
-from ganger.why.remedies.judging import check_other_stages, verify_remedy
+from ganger.why.remedies.judging import verify_against_other_stages, verify_remedy
 from ganger.why.trial.setbacks import is_termination_overdue
 
 _OWN_PODS: Final = "wait until its own terminating Pods have ended"
@@ -41,7 +41,7 @@ _IN_TURN: Final = "wait: its Pods never all fit, but they can run in turn as run
 def search_wait_remedy(
     case: Case, findings: Sequence[Finding], budget: SearchBudget
 ) -> tuple[WaitOutcome, Remedy | None]:
-    """Return whether waiting helps, and the remedy to wait if it names running jobs. Raises CutOff."""
+    """Return whether waiting helps, and a remedy that names the jobs. Raises `BudgetExhausted`."""
     if all(each.code in BEHIND_CODES for each in findings if each.needs_change):
         return WaitOutcome.NOT_TESTED, None
     ending = (
@@ -55,10 +55,10 @@ def search_wait_remedy(
             return WaitOutcome.HELPS, own
     if (wait := _wait_for_jobs_remedy(case, findings, budget)) is not None and not wait.remains:
         return WaitOutcome.HELPS if wait.proved else WaitOutcome.NOT_TESTED, wait
-    queued, goes_on = queued_workload(case), frees_room_for_own_pods(case)
+    queued, goes_on = queued_workload(case), can_bind_pods_one_by_one(case)
     is_gated = queued is not None and not queued.has_reservation
     if goes_on and queued is not None and is_gated:
-        goes_on = bool(fits_on_flavor_nodes(queued))
+        goes_on = bool(fits_flavor_nodes_when_jobs_end(queued))
     if (search := JobSearch(case, budget)).never_gets_nodes():
         is_only_cause = all(each.lacks_what_others_use for each in findings if each.needs_change)
         if is_only_cause and can_run_pods_sequentially(case) and not search.shrinking_remedy_kinds():
@@ -72,7 +72,6 @@ def search_wait_remedy(
 
 
 def _jobs_freeing_quota(findings: Sequence[Finding]) -> tuple[Ref, ...]:
-    """Return the jobs for which the checks of quota propose to wait."""
     waits = (each for finding in findings for each in finding.remedies if each.kind == WAIT_FOR_JOBS)
     return tuple(dict.fromkeys(Ref.parse(subject) for each in waits for subject in each.subjects))
 
@@ -80,34 +79,34 @@ def _jobs_freeing_quota(findings: Sequence[Finding]) -> tuple[Ref, ...]:
 def _wait_for_jobs_remedy(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> Remedy | None:
 
     @cache
-    def after_end_of(jobs: tuple[Ref, ...]) -> Remedy:
+    def verify_wait_for(jobs: tuple[Ref, ...]) -> Remedy:
         return verify_remedy(case, findings, wait_for_jobs_remedy(case, jobs), budget)
 
     def is_enough(jobs: tuple[Ref, ...]) -> bool:
-        return not after_end_of(jobs).remains
+        return not verify_wait_for(jobs).remains
 
     for_quota = _jobs_freeing_quota(findings)
     if for_quota and is_enough(for_quota):
-        return after_end_of(for_quota)
+        return verify_wait_for(for_quota)
     rest = case.after_edits(wait_for_jobs_remedy(case, for_quota).edits) if for_quota else case
-    found = None if rest is None else _search_jobs_freeing_nodes(JobSearch(rest, budget, case))
-    for_nodes = () if found is None else tuple(map(Ref.parse, found.subjects))
-    if found is not None and not for_quota and findings[0].stage is Stage.SCHEDULING:
+    node_remedy = None if rest is None else _search_jobs_freeing_nodes(JobSearch(rest, budget, case))
+    for_nodes = () if node_remedy is None else tuple(map(Ref.parse, node_remedy.subjects))
+    if node_remedy is not None and not for_quota and findings[0].stage is Stage.SCHEDULING:
         waiting = with_victims_clause(
-            case, replace(wait_for_jobs_remedy(case, for_nodes), evicts=found.evicts)
+            case, replace(wait_for_jobs_remedy(case, for_nodes), evicts=node_remedy.evicts)
         )
-        return check_other_stages(case, findings, waiting)
+        return verify_against_other_stages(case, findings, waiting)
     jobs = minimal_subset(
         (*for_nodes, *for_quota), is_enough, len(for_nodes) + len(for_quota), lambda _: for_nodes
     )
     if not jobs and findings[0].stage is not Stage.SCHEDULING:
         jobs = minimal_subset(_all_ending_jobs(case), is_enough)
-    return after_end_of(jobs) if jobs else None
+    return verify_wait_for(jobs) if jobs else None
 
 
 def _search_jobs_freeing_nodes(search: JobSearch) -> Remedy | None:
-    found = search.find_changes(search_ending_jobs) if search.lacks_nodes else None
-    if found is not None and found.cut_off:
+    found = search.find_changes(search_jobs_to_wait_for) if search.lacks_nodes else None
+    if found is not None and found.is_incomplete:
         raise BudgetExhausted
     return found.changes[0] if found and found.changes else None
 
@@ -122,7 +121,7 @@ def _all_ending_jobs(case: Case) -> list[Ref]:
         return nodes.facts(node).labels.get(level, "") if node in nodes else "", node
 
     pods = sorted(
-        case.cached_for_all_jobs(pods_that_will_end),
+        case.cached_for_all_jobs(bound_pods_that_will_end),
         key=lambda pod: (domain_and_node(str(pod.node)), pod.key),
     )
     jobs = dict.fromkeys(running_job_of(case, pod) for pod in pods)

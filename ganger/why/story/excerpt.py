@@ -17,7 +17,7 @@ from ganger.worker.cluster import Cluster
 
 
 class ExcerptBound(NamedTuple):
-    """An end of an excerpt, which belongs to it: a time in microseconds, and a `position` if one was named.
+    """The inclusive start or end of an excerpt: a time in microseconds, and a `position` if one was named.
 
     Many events can have the same time, so a position is more exact.
     """
@@ -26,8 +26,8 @@ class ExcerptBound(NamedTuple):
     position: int | None = None
 
     @classmethod
-    def of(cls, text: str | None, at: int | None) -> "ExcerptBound | None":
-        """The edge for the moment `text`, which is at the time `at`."""
+    def from_text(cls, text: str | None, at: int | None) -> "ExcerptBound | None":
+        """Return the bound for the moment `text`, which is at the time `at`; None if either is None."""
         if text is None or at is None:
             return None
         return cls(at, int(text) if text.isdecimal() else None)
@@ -57,9 +57,9 @@ class Excerpt:
         return [self.ref.subject for _ in self.cluster.log.history(self.ref.subject, limit=1)]
 
     @cached_property
-    def lives(self) -> list[ObjectLife]:
-        """Return the lives of the object up to `until`, with earlier events and those of its groups."""
-        events = self._events_of_name(0, self.last_position)
+    def object_lifetimes(self) -> list[ObjectLife]:
+        """The events up to `until`, split by each object that has had this name, with those of its groups."""
+        events = self._events_of_any_uid(0, self.last_position)
         if self.ref.kind == COMPOSITE_POD_GROUP.name:
             events = iter(
                 sorted(
@@ -77,8 +77,8 @@ class Excerpt:
 
     def require_existing(self) -> Self:
         """The excerpt itself. Raises NotFound if the log never had `ref`, or not with `uid`."""
-        if self.subjects and self.uid is not None and not self.lives:
-            uids = [f'"{each.uid}"' for each in replace(self, uid=None).lives if each.uid]
+        if self.subjects and self.uid is not None and not self.object_lifetimes:
+            uids = [f'"{each.uid}"' for each in replace(self, uid=None).object_lifetimes if each.uid]
             had = f"it has had {first_few(uids[::-1])}" if uids else "the log has no uid of it"
             message = f'{self.ref.kind} "{self.ref.name}" with uid "{self.uid}" not found: {had}'
             raise NotFound(message, name=self.ref.name, kind=self.ref.kind)
@@ -93,14 +93,14 @@ class Excerpt:
         self, *, after: int = 0, before: int | None = None, limit: int | None = None
     ) -> Iterator[StoredEvent]:
         """Yield the events between two positions, oldest first. The caller needs only `limit`."""
-        after = max(after, self.begins_after)
+        after = max(after, self.position_before_start)
         last = self.last_position if before is None else max(min(self.last_position, before - 1), 0)
         if self.uid is None:
-            return self._events_of_name(after, last, limit)
-        positions = {event.position for life in self.lives for event in life.events}
-        return (each for each in self._events_of_name(after, last) if each.position in positions)
+            return self._events_of_any_uid(after, last, limit)
+        positions = {event.position for life in self.object_lifetimes for event in life.events}
+        return (each for each in self._events_of_any_uid(after, last) if each.position in positions)
 
-    def _events_of_name(self, after: int, last: int, limit: int | None = None) -> Iterator[StoredEvent]:
+    def _events_of_any_uid(self, after: int, last: int, limit: int | None = None) -> Iterator[StoredEvent]:
         log, kind = self.cluster.log, find_kind(self.ref.kind)
         if kind is not None:
             return stored_events_of(log, kind, self.ref.key, after=after, until=last, limit=limit)
@@ -109,26 +109,25 @@ class Excerpt:
         }
         return (found[position] for position in sorted(found) if position > after)
 
-    def gaps(self) -> list[HistoryEntry]:
-        """The gaps of a record in its time. Each is at the position where it began, which can be earlier."""
+    def recording_gaps(self) -> list[HistoryEntry]:
+        """Return the periods in which the recorder did not watch. Each is at the position where it began."""
         if self.cluster.state.observed is None or not self.subjects:
             return []
         since, until = (None if edge is None else edge.at for edge in (self.since, self.until))
         return list(gap_entries(self.cluster, self.subjects[0], since, until))
 
-    def entries(self) -> Iterator[HistoryEntry]:
+    def history_entries(self) -> Iterator[HistoryEntry]:
         """Yield the events and gaps in words, oldest first."""
         own = to_history_entries(self.events(), self.ref.subject, self.cluster.event, self.cluster)
-        return heapq.merge(own, self.gaps(), key=lambda entry: entry.position)
+        return heapq.merge(own, self.recording_gaps(), key=lambda entry: entry.position)
 
     @cached_property
     def end_time(self) -> int:
-        """The time of its end. Without `until` that of the log's last event, so that no clock is read."""
+        """The time at which the excerpt ends: `until`, or that of the last event, so no clock is read."""
         return self.cluster.log.head().at if self.until is None else self.until.at
 
     @cached_property
-    def begins_after(self) -> int:
-        """The position before its first event."""
+    def position_before_start(self) -> int:
         if self.since is None:
             return 0
         if self.since.position is None:

@@ -16,10 +16,10 @@ from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.log import events as ev
 from ganger.history.lives import ObjectLife
 from ganger.history.read_changes import LifecycleChange
+from ganger.why.story.event_runs import EventRun
 from ganger.why.story.items import StoryItem
 from ganger.why.story.past_job import MAX_MOMENTS, PastJob, first_blocking_finding
 from ganger.why.story.rivals import Rivals
-from ganger.why.story.runs import EventRun
 from ganger.why.story.steps import ADMITTED, GREW, STARTED, StoryStep, UnrefusedWait
 
 _LONGEST_QUOTE: Final = 150
@@ -41,41 +41,41 @@ def build_story_item(
         shown.describe(subject, audience.sees), audience.namespace, audience.sees
     )
     has_findings = step.stage is not None or (
-        shown.is_rejection and shown.turn is not LifecycleChange.EVICTED
+        shown.is_blocking_event and shown.lifecycle_change is not LifecycleChange.EVICTED
     )
-    findings, details = past.findings_of(step) if has_findings else None, ""
+    findings, details = past.findings_of_step(step) if has_findings else None, ""
     if step.stage is not None:
         cause, rivals = first_blocking_finding(findings or []), Rivals(is_cut_off=len(times) > MAX_MOMENTS)
         are_in_the_way = cause is not None and cause.is_used_by_others is not False
         for wait in times[:MAX_MOMENTS] if are_in_the_way or step.ending in (STARTED, GREW) else ():
-            rivals.merge(past.rivals_in(wait))
+            rivals.merge(past.rivals_during(wait))
         rivals = rivals if are_in_the_way else Rivals(changes=rivals.changes)
         on_rivals(rivals)
-        details = _join_clauses(words, [audience.render(each) for each in rivals.name_clauses()])
-        if cause is not None and cause.summary and (step.attempts or len(words) > _LONGEST_QUOTE):
-            words = ": ".join(filter(None, (shown.verdict, audience.render(cause.summary))))
+        details = _join_clauses(words, [audience.render(each) for each in rivals.clauses_naming_jobs()])
+        if cause is not None and cause.summary and (step.attempt_count or len(words) > _LONGEST_QUOTE):
+            words = ": ".join(filter(None, (shown.refusal_reason, audience.render(cause.summary))))
         text = _wait_text(times, words, rivals, past, audience)
     else:
         text = words + _repetition_clause(shown, runs, len(times), audience)
         if unrefused := [wait for each in times for wait in each.unrefused]:
-            clauses, main = _describe_unrefused_waits(unrefused, past, audience)
+            clauses, main = _describe_waits_without_refusal(unrefused, past, audience)
             text, findings = _join_clauses(text, clauses), findings or main
     return StoryItem(
-        position=step.first.position,
-        time=rfc3339_micro(step.first.at),
+        position=step.first_event.position,
+        time=rfc3339_micro(step.first_event.at),
         type=shown.first.type,
         count=sum(len(run.payloads) for run in runs),
         text=text,
         uid=life.uid,
         message=shown.found.shapes[0].message
-        if step.attempts and shown.found and shown.found.shapes
+        if step.attempt_count and shown.found and shown.found.shapes
         else UNSET,
         details=details or UNSET,
         findings=UNSET if findings is None else tuple(render_finding(each, audience) for each in findings),
     )
 
 
-def _describe_unrefused_waits(
+def _describe_waits_without_refusal(
     waits: list[UnrefusedWait], past: PastJob, audience: Audience
 ) -> tuple[list[str], list[Finding]]:
     """Return a clause for each cause of `waits`, and the findings of the last wait or else of the longest."""
@@ -83,19 +83,19 @@ def _describe_unrefused_waits(
     findings: list[Finding] = []
     for number, wait in enumerate(waits):
         if number < MAX_MOMENTS or wait is waits[-1]:
-            findings = past.first_findings_in(past.middle_position(wait), wait.end)
+            findings = past.earliest_unpruned_findings(past.middle_position(wait), wait.end)
         by_cause.setdefault(cause.code if (cause := first_blocking_finding(findings)) else "", []).append(
             (wait, findings)
         )
 
-    def length(wait: UnrefusedWait) -> int:
+    def duration_us(wait: UnrefusedWait) -> int:
         return (past.excerpt.end_time if wait.end is None else wait.end.at) - wait.since.at
 
     clauses = []
     for code, alike in by_cause.items():
         last, findings = alike[-1]
         waited = (
-            _waited_clause(sum(length(wait) for wait, _ in alike), has_ended=last.end is not None)
+            _waited_clause(sum(duration_us(wait) for wait, _ in alike), has_ended=last.end is not None)
             or "not started"
         )
         cause = first_blocking_finding(findings)
@@ -108,13 +108,15 @@ def _describe_unrefused_waits(
         ):
             clauses.append("then the gates were removed")
     every = [each for alike in by_cause.values() for each in alike]
-    return clauses, max(every, key=lambda each: (each[0].is_last, length(each[0]), each[0].since.position))[1]
+    return clauses, max(
+        every, key=lambda each: (each[0].is_last, duration_us(each[0]), each[0].since.position)
+    )[1]
 
 
 def _repetition_clause(merged: EventRun, runs: list[EventRun], rounds: int, audience: Audience) -> str:
     """Describe how often or how long `runs` went on; `merged` is all of them as one."""
     length = merged.last.at - merged.first.at
-    if merged.is_counted and len(set(merged.objects)) > 1:
+    if merged.is_described_by_count and len(set(merged.objects)) > 1:
         spans = [f"in {rounds} rounds"] * (rounds > 1)
         spans += [f"over {format_two_units(length)}"] * (len(runs) > 1 and length >= SECOND)
         return f" ({' '.join(spans)})" if spans else ""
@@ -128,10 +130,10 @@ def _repetition_clause(merged: EventRun, runs: list[EventRun], rounds: int, audi
 
 def _wait_text(waits: list[StoryStep], cause: str, rivals: Rivals, past: PastJob, audience: Audience) -> str:
     """Return `waited 6m49s: CAUSE; 3 failed attempts; …`, for one wait or for several that are alike."""
-    at_least = "at least " if past.lacks_beginning(waits[0]) else ""
+    at_least = "at least " if past.may_have_begun_earlier(waits[0]) else ""
     ends = [past.excerpt.end_time if wait.end is None else wait.end.at for wait in waits]
-    length = sum(end - wait.first.at for end, wait in zip(ends, waits, strict=True))
-    attempts = sum(wait.attempts for wait in waits)
+    length = sum(end - wait.first_event.at for end, wait in zip(ends, waits, strict=True))
+    attempts = sum(wait.attempt_count for wait in waits)
     clauses = [at_least + count_noun(attempts, "failed attempt")] if attempts else []
     clauses += map(audience.render, rivals.summary_clauses())
     if len(waits) > 1:
@@ -159,13 +161,13 @@ def _describe_wait_end(wait: StoryStep, rivals: Rivals) -> Iterator[Phrase]:
     refused = max(run.last for run in wait.runs).position
     changes = [each for each in rivals.changes if each.position > refused]
     newest = max((each.at for each in changes), default=0)
-    is_related = wait.attempts or wait.end.at - newest <= _LONGEST_REACTION_US
+    is_related = wait.attempt_count or wait.end.at - newest <= _LONGEST_REACTION_US
     if wait.ending not in (STARTED, GREW, ADMITTED) or not changes or not is_related:
         yield (f"then {wait.ending}",)
         return
     amounts: dict[str, Counter[str]] = {}
     for each in changes:
-        if wait.attempts or newest - each.at <= _TOGETHER_US:
+        if wait.attempt_count or newest - each.at <= _TOGETHER_US:
             amounts.setdefault(each.what, Counter())[each.subject] += each.amount
     parts: list[str | Ref] = []
     for what, subjects in amounts.items():

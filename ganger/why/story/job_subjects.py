@@ -35,13 +35,13 @@ class _OwnedObject(NamedTuple):
 
 
 def subjects_of_job(cluster: Cluster, job: Ref) -> list[str]:
-    """The subjects that have events, also those of deleted objects. That of the job itself is the first."""
+    """Return `Kind/namespace/name` of each object that the job has ever had, the job itself first."""
     subjects = dict.fromkeys([subject_in_log(job), *_current_subjects(cluster, job)])
     others = set(_objects_named_after(cluster, job))
-    while made := {each for each in others if not each.owners.isdisjoint(subjects)}:
-        others -= made
+    while owned := {each for each in others if not each.owners.isdisjoint(subjects)}:
+        others -= owned
         subjects |= dict.fromkeys(
-            sorted(name for each in made for name in (each.subject, each.group) if name)
+            sorted(name for each in owned for name in (each.subject, each.group) if name)
         )
     has_own_events = next(cluster.log.history(subject_in_log(job), limit=1), None) is not None
     return list(subjects)[0 if has_own_events else 1 :]

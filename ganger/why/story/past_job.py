@@ -15,9 +15,9 @@ from ganger.history.lives import ObjectLife
 from ganger.store.chain import StoredEvent
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.checks.runner import findings_of
+from ganger.why.story.event_runs import EventRun, group_into_runs
 from ganger.why.story.excerpt import Excerpt
 from ganger.why.story.rivals import MAX_FOLLOWED_EVENTS, Rivals, rivals_in_kueue, rivals_on_nodes
-from ganger.why.story.runs import EventRun, group_into_runs
 from ganger.why.story.steps import StoryStep, UnrefusedWait, build_steps
 from ganger.worker.object_views import record_of
 
@@ -44,8 +44,7 @@ class PastJob:
         self._moments: set[int] = set()
         self._steps: dict[int, tuple[list[EventRun], list[StoryStep]]] = {}
 
-    def steps_of(self, life: ObjectLife, after: int) -> tuple[list[EventRun], list[StoryStep]]:
-        """Return the runs and the steps of `life` after a position."""
+    def runs_and_steps_of(self, life: ObjectLife, after: int) -> tuple[list[EventRun], list[StoryStep]]:
         excerpt, events = self.excerpt, [each for each in life.events if each.position > after]
         if not events:
             return [], []
@@ -77,7 +76,7 @@ class PastJob:
         else:
             state = self._state = cluster.advance_state(state, position)
         if find_kind(ref.kind) is None or isinstance(record_of(state, ref.kind, ref.key), Pod | Group):
-            return Case(cluster, state, state.at, ref).for_its_scheduler()
+            return Case(cluster, state, state.at, ref).with_foreign_pods_queued()
         members = state.members_of(ref.key).pending if ref.kind == POD_GROUP.name else ()
         return next((Case(cluster, state, state.at, Ref.parse(f"Pod/{each}")) for each in members), None)
 
@@ -101,7 +100,7 @@ class PastJob:
             cause = self._causes[run.similarity_key] = self.cause_at(run.settled)
         return cause
 
-    def first_findings_in(self, position: int, end: StoredEvent | None) -> list[Finding]:
+    def earliest_unpruned_findings(self, position: int, end: StoredEvent | None) -> list[Finding]:
         """Return the findings at the first moment from `position` until `end` that is not pruned."""
         is_retained = end is None or end.position > self.first_state
         return self.findings_at(max(position, self.first_state) if is_retained else position)
@@ -116,22 +115,24 @@ class PastJob:
         middle = self.excerpt.cluster.log.position_at((wait.since.at + wait.end.at) // 2)
         return min(max(middle, wait.since.position), wait.end.position - 1)
 
-    def findings_of(self, step: StoryStep) -> list[Finding]:
+    def findings_of_step(self, step: StoryStep) -> list[Finding]:
         """Return the findings at the step's beginning, or soon after: a program's report can lag."""
         for run in step.runs[:3]:
             cause = first_blocking_finding(found := self.findings_at(run.settled))
             if cause and (cause.code, cause.resource) == step.key:
                 return found
-        return self.first_findings_in(step.runs[0].settled, step.end if step.stage else step.first)
+        return self.earliest_unpruned_findings(
+            step.runs[0].settled, step.end if step.stage else step.first_event
+        )
 
-    def lacks_beginning(self, wait: StoryStep) -> bool:
+    def may_have_begun_earlier(self, wait: StoryStep) -> bool:
         """Whether `wait` may have begun before the log or the excerpt does."""
         first = wait.runs[0].payloads[0]
         is_continued = isinstance(first, ev.GroupAttempted) and first.number > 1
         is_first = any(steps[0] is wait for _, steps in self._steps.values() if steps)
-        return wait.first.position <= self.first_state or (is_continued and is_first)
+        return wait.first_event.position <= self.first_state or (is_continued and is_first)
 
-    def rivals_in(self, wait: StoryStep) -> Rivals:
+    def rivals_during(self, wait: StoryStep) -> Rivals:
         until = (self.excerpt.last_position, self.excerpt.end_time)
         until = until if wait.end is None else (wait.end.position - 1, wait.end.at)
         begin = min(max(wait.runs[0].settled, until[0] - MAX_FOLLOWED_EVENTS, self.first_state), until[0])
@@ -139,8 +140,8 @@ class PastJob:
             return Rivals()
         is_cut_off = begin > wait.runs[0].settled
         until = (max(until[0], case.state.position), until[1])
-        rivals = _RIVAL_FINDERS[wait.stage](case, case.state.at if is_cut_off else wait.first.at, until)
-        rivals.is_cut_off |= is_cut_off or self.lacks_beginning(wait)
+        rivals = _RIVAL_FINDERS[wait.stage](case, case.state.at if is_cut_off else wait.first_event.at, until)
+        rivals.is_cut_off |= is_cut_off or self.may_have_begun_earlier(wait)
         return rivals
 
 

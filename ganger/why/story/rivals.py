@@ -26,8 +26,8 @@ from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.history.wait import DAEMON_SET
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
-from ganger.why.story.runs import pod_named_in
-from ganger.why.trial.dry_run_scheduler import entity_of
+from ganger.why.story.event_runs import changed_pod_key
+from ganger.why.trial.dry_run_scheduler import queue_entity_of
 from ganger.worker.cluster import Cluster
 
 MAX_FOLLOWED_EVENTS: Final = 200_000
@@ -48,7 +48,7 @@ class RoomChange(NamedTuple):
 
 
 @dataclass
-class _Use:
+class _CapacityUse:
     """A Pod or a Workload of `job` has an `amount` of the room at a `place`, `since` a time until its `end`.
 
     It `is_later` if it was created after the job that waits, and got the room during the wait. `uid`
@@ -81,7 +81,7 @@ class Rivals:
     def blockers_and_overtakers(self) -> tuple[list[str], list[str]]:
         """Return the jobs that were only in the way, the longest first, and the overtakers."""
         later = dict.fromkeys(job for job, _ in self.overtakers)
-        return [each for each in self._longest_first() if each not in later], list(later)
+        return [each for each in self._jobs_longest_first() if each not in later], list(later)
 
     def merge(self, other: "Rivals") -> None:
         for job, length in other.lengths.items():
@@ -96,7 +96,7 @@ class Rivals:
         at_least = "at least " if self.is_cut_off else ""
         if self.overtakers:
             yield (f"{at_least}{count_noun(len(self.overtakers), 'later job')} started first",)
-        for job in self._longest_first()[:1]:
+        for job in self._jobs_longest_first()[:1]:
             if self.lengths[job] >= SECOND:
                 longest = "" if self.is_cut_off or len(self.lengths) == 1 else " longest"
                 yield (
@@ -104,26 +104,28 @@ class Rivals:
                     f" had the room{longest} ({at_least}{format_two_units(self.lengths[job])})",
                 )
 
-    def name_clauses(self) -> Iterator[Phrase]:
-        """Yield the names of some jobs that were in the way, and of some overtakers."""
+    def clauses_naming_jobs(self) -> Iterator[Phrase]:
         for words, jobs in zip(
             ("in its way: ", "overtaken by "), self.blockers_and_overtakers(), strict=True
         ):
             if jobs:
                 yield words, "at least " if self.is_cut_off else "", RefList.of(*jobs)
 
-    def _longest_first(self) -> list[str]:
+    def _jobs_longest_first(self) -> list[str]:
         return sorted(self.lengths, key=lambda job: (-self.lengths[job], -self.amounts[job], job))
 
 
 def rivals_on_nodes(case: Case, since: int, until: tuple[int, int]) -> Rivals:
-    """Return the rivals from the time `since` to a position and its time. It folds the State of `case`."""
+    """Return the jobs that used the job's nodes from the time `since` to a position and its time.
+
+    This advances the State of `case`.
+    """
     state, cluster = case.state, case.cluster
-    first = _contention(case)
+    first = _contended_resource_and_nodes(case)
     if first is None:
         return Rivals()
-    uses: list[_Use] = []
-    open_uses: dict[str, _Use] = {}
+    uses: list[_CapacityUse] = []
+    open_uses: dict[str, _CapacityUse] = {}
     manifests: dict[str, int] = {}
     changes: list[RoomChange] = []
 
@@ -136,7 +138,7 @@ def rivals_on_nodes(case: Case, since: int, until: tuple[int, int]) -> Rivals:
             job = pod.subject if pod.group is None else state.entity_name(pod)
             is_later = is_new and pod.created_us > first.since
             uid = ((pod.group and state.group_of(job)) or pod).uid
-            uses.append(_Use(job, pod.node, amount, state.at if is_new else since, is_later, uid))
+            uses.append(_CapacityUse(job, pod.node, amount, state.at if is_new else since, is_later, uid))
             open_uses[key] = uses[-1]
             manifests.setdefault(job, pod.manifest)
 
@@ -146,7 +148,7 @@ def rivals_on_nodes(case: Case, since: int, until: tuple[int, int]) -> Rivals:
     for stored in cluster.log.read(state.position, until[0]):
         event = EVENT_READER.decode_event(stored.type, stored.line)
         fold(state, (event,))
-        if (named := pod_named_in(event.payload)) is not None:
+        if (named := changed_pod_key(event.payload)) is not None:
             track_use(named, state.pods.get(named), is_new=True)
         elif isinstance(event.payload, ev.NodeAdded | ev.Updated):
             what = "changed" if isinstance(event.payload, ev.Updated) else "was added"
@@ -164,8 +166,8 @@ def rivals_on_nodes(case: Case, since: int, until: tuple[int, int]) -> Rivals:
 
 
 def _uses_by_owner(
-    cluster: Cluster, uses: list[_Use], manifests: dict[str, int], own_manifest: int
-) -> tuple[list[_Use], bool]:
+    cluster: Cluster, uses: list[_CapacityUse], manifests: dict[str, int], own_manifest: int
+) -> tuple[list[_CapacityUse], bool]:
     """Return the `uses` of other jobs under the names of their owners, and whether some are left out."""
     every = list(dict.fromkeys(each.job for each in uses))
     jobs = every[:_MAX_OWNERS]
@@ -183,8 +185,8 @@ def _uses_by_owner(
     return named, jobs != every
 
 
-def _contention(case: Case) -> Contention | None:
-    entity = None if case.record is None else entity_of(case.state, case.record)
+def _contended_resource_and_nodes(case: Case) -> Contention | None:
+    entity = None if case.record is None else queue_entity_of(case.state, case.record)
     return None if entity is None else find_contested_resource(case.state, entity)
 
 
@@ -192,8 +194,8 @@ def rivals_in_kueue(case: Case, since: int, until: tuple[int, int]) -> Rivals:
     """Return the jobs with quota of its cohort. Only a job of its own ClusterQueue can overtake it."""
     if (queued := queued_workload(case)) is None:
         return Rivals()
-    own, objects = queued.workload, kueue_reading(case.state).objects
-    local = objects.local_queues.get(f"{own.namespace}/{own.queue}")
+    workload, objects = queued.workload, kueue_reading(case.state).objects
+    local = objects.local_queues.get(f"{workload.namespace}/{workload.queue}")
     if local is None or local.cluster_queue not in objects.cluster_queues:
         return Rivals()
     tree, home = QuotaTree(objects), local.cluster_queue
@@ -201,18 +203,18 @@ def rivals_in_kueue(case: Case, since: int, until: tuple[int, int]) -> Rivals:
     queues = {
         name for name, each in objects.cluster_queues.items() if above & {*tree.path_to_root(each.node)}
     }
-    uses: list[_Use] = []
-    open_uses: dict[str, _Use] = {}
+    uses: list[_CapacityUse] = []
+    open_uses: dict[str, _CapacityUse] = {}
 
     def track_use(key: str, manifest: Any, moment: tuple[int, int] | None) -> None:
-        if (queue := _queue_with_quota(manifest)) not in queues:
+        if (queue := _admitting_cluster_queue(manifest)) not in queues:
             if key in open_uses:
                 open_uses.pop(key).end = moment
-        elif key not in open_uses and key != own.key:
+        elif key not in open_uses and key != workload.key:
             created = manifest["metadata"].get("creationTimestamp")
-            is_later = bool(moment and created) and parse_rfc3339(created) > (own.created_us or case.now)
+            is_later = bool(moment and created) and parse_rfc3339(created) > (workload.created_us or case.now)
             job, at = owning_job_of(manifest["metadata"]) or f"Workload/{key}", moment[1] if moment else since
-            uses.append(_Use(job, queue, queue == home, at, is_later and queue == home))
+            uses.append(_CapacityUse(job, queue, queue == home, at, is_later and queue == home))
             open_uses[key] = uses[-1]
 
     for key, read in case.state.read_objects.get(KUEUE_WORKLOAD.name, {}).items():
@@ -229,31 +231,31 @@ def rivals_in_kueue(case: Case, since: int, until: tuple[int, int]) -> Rivals:
     return _rivals_from_uses(uses, until[1], "freed quota")
 
 
-def _queue_with_quota(workload: Any) -> str:
+def _admitting_cluster_queue(workload: Any) -> str:
     """Return the ClusterQueue in which a Workload has quota, or an empty text."""
     status = workload.get("status") or {}
     true = {each.get("type") for each in status.get("conditions") or () if each.get("status") == "True"}
     return "" if "Finished" in true else (status.get("admission") or {}).get("clusterQueue") or ""
 
 
-def _rivals_from_uses(uses: Iterable[_Use], end: int, freeing: str) -> Rivals:
+def _rivals_from_uses(uses: Iterable[_CapacityUse], end: int, freeing: str) -> Rivals:
     """Return the rivals for `uses`, which are in the order of their beginnings. All end by `end`."""
-    by_job: dict[str, list[_Use]] = {}
+    by_job: dict[str, list[_CapacityUse]] = {}
     for each in uses:
         by_job.setdefault(each.job, []).append(each)
     rivals = Rivals()
-    for job, own in by_job.items():
+    for job, job_uses in by_job.items():
         rivals.lengths[job], rivals.amounts[job] = (
-            _covered_duration(own, end),
-            sum(each.amount for each in own),
+            _covered_duration(job_uses, end),
+            sum(each.amount for each in job_uses),
         )
-        earlier = {each.uid for each in own if not each.is_later}
-        rivals.overtakers |= {(job, each.uid): None for each in own if each.uid not in earlier}
-        rivals.changes += (RoomChange(*each.end, job, freeing, each.amount) for each in own if each.end)
+        earlier = {each.uid for each in job_uses if not each.is_later}
+        rivals.overtakers |= {(job, each.uid): None for each in job_uses if each.uid not in earlier}
+        rivals.changes += (RoomChange(*each.end, job, freeing, each.amount) for each in job_uses if each.end)
     return rivals
 
 
-def _covered_duration(uses: Sequence[_Use], end: int) -> int:
+def _covered_duration(uses: Sequence[_CapacityUse], end: int) -> int:
     """Return for how long at least one of `uses` lasted."""
     length = reached = 0
     for each in uses:

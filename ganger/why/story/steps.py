@@ -21,7 +21,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.history.read_changes import LifecycleChange
 from ganger.store.chain import StoredEvent
-from ganger.why.story.runs import ON_NODE, PAUSE_US, PENDING, EventRun
+from ganger.why.story.event_runs import ON_NODE, PAUSE_US, PENDING, EventRun
 
 STARTED: Final = "it started"
 ADMITTED: Final = "it was admitted"
@@ -52,7 +52,7 @@ class UnrefusedWait(NamedTuple):
 
 @dataclass(eq=False)
 class StoryStep:
-    """`runs` that are shown as one, and the `repeats` of this step.
+    """One item of a job's history: `runs` of events that are shown as one, and its `repeats`.
 
     Only a wait has a `stage`, an `end`, and the words for its `ending`. Other steps can have `unrefused`.
     """
@@ -66,16 +66,16 @@ class StoryStep:
     repeats: list["StoryStep"] = field(default_factory=list)
 
     @property
-    def first(self) -> StoredEvent:
+    def first_event(self) -> StoredEvent:
         return self.runs[0].first
 
     @property
     def main_run(self) -> EventRun:
         """The run whose words stand for all: those of a scheduler or a queue, if there are any."""
-        return next((run for run in self.runs if run.is_refusal), self.runs[0])
+        return next((run for run in self.runs if run.is_scheduler_or_queue_refusal), self.runs[0])
 
     @property
-    def attempts(self) -> int:
+    def attempt_count(self) -> int:
         """Count the attempts of ganger's scheduler in this step, without those of its repeats."""
         return sum(isinstance(each, ev.GroupAttempted) for run in self.runs for each in run.payloads)
 
@@ -92,9 +92,9 @@ def build_steps(
         if run.first == deletion:
             maker.end_wait(run.first, _DELETED)
         maker.add_run(run)
-        has_ended |= run.first == deletion or run.turn is LifecycleChange.ENDED
+        has_ended |= run.first == deletion or run.lifecycle_change is LifecycleChange.ENDED
         if not has_ended and (following is not None or not is_cut):
-            maker.note_pause(run, following)
+            maker.record_unrefused_wait(run, following)
     return _fold_repetitions(maker.steps)
 
 
@@ -120,15 +120,18 @@ class _StepMaker:
         if run.is_bookkeeping or (self._wait is not None and isinstance(first, ev.PodGroupAdded)):
             return
         before = next((step for step in reversed(steps) if step.stage is None), None)
-        if before is not None and _only_carries_out(before, run):
+        if before is not None and _only_executes_previous_step(before, run):
             return
-        if steps and _only_announces(steps[-1], run):
+        if steps and _is_announced_by_previous_step(steps[-1], run):
             announcement = steps.pop()
-            if steps and steps[-1].end is announcement.first and run.turn is not None:
-                steps[-1].ending = _ENDINGS[run.turn]
-        is_blocked = run.is_rejection and run.turn not in (LifecycleChange.EVICTED, LifecycleChange.ENDED)
+            if steps and steps[-1].end is announcement.first_event and run.lifecycle_change is not None:
+                steps[-1].ending = _ENDINGS[run.lifecycle_change]
+        is_blocked = run.is_blocking_event and run.lifecycle_change not in (
+            LifecycleChange.EVICTED,
+            LifecycleChange.ENDED,
+        )
         cause = self._causes.cause_of(run) if is_blocked else None
-        if cause is not None or run.is_refusal:
+        if cause is not None or run.is_scheduler_or_queue_refusal:
             self._add_rejection(run, cause)
         elif steps and steps[-1].stage is None and steps[-1].key == run.similarity_key:
             steps[-1].runs.append(run)
@@ -139,13 +142,13 @@ class _StepMaker:
         if self._wait is not None:
             self._wait.end, self._wait.ending, self._wait = end, ending, None
 
-    def note_pause(self, run: EventRun, following: EventRun | None) -> None:
+    def record_unrefused_wait(self, run: EventRun, following: EventRun | None) -> None:
         """Note an unrefused wait if the job lacks nodes or Pods, and nothing refuses it until `following`."""
-        is_last = following is None or (following.is_loss and not run.is_loss)
+        is_last = following is None or (following.deletes_or_ends_objects and not run.deletes_or_ends_objects)
         is_long = following is not None and following.first.at - run.last.at >= PAUSE_US
         if not ((self._pending or self._is_empty_group) and (is_last or is_long) and self.steps):
             return
-        if self._wait is not None and self._wait.attempts and isinstance(run.payloads[0], _CAN_GATE):
+        if self._wait is not None and self._wait.attempt_count and isinstance(run.payloads[0], _CAN_GATE):
             cause = self._causes.cause_at(run.last.position)
             if cause is not None and cause.code in _GATES:
                 self.end_wait(run.first, _OTHER_CAUSE)
@@ -166,9 +169,9 @@ class _StepMaker:
     def _add_rejection(self, run: EventRun, cause: Finding | None) -> None:
         steps, wait = self.steps, self._wait
         key = run.similarity_key if cause is None else (cause.code, cause.resource)
-        if wait is not None and cause is not None and wait.key != key and _is_premature(wait, run):
+        if wait is not None and cause is not None and wait.key != key and _began_just_before(wait, run):
             steps.remove(wait)  # programs take a moment to agree on the cause
-            wait = self._wait = steps[-1] if steps and steps[-1].end is wait.first else None
+            wait = self._wait = steps[-1] if steps and steps[-1].end is wait.first_event else None
         if wait is not None and cause is not None and wait.key == wait.runs[0].similarity_key:
             wait.key, wait.stage = key, cause.stage  # its cause was not known, as in a pruned log
         if wait is not None and (wait.key == key or cause is None):
@@ -185,28 +188,31 @@ _GATES: Final = (Code.SCHEDULING_MINIMUM, Code.SCHEDULING_GATES, Code.SCHEDULING
 """The events after which a refused gang may not be tried any more, and the causes for that."""
 
 
-def _only_carries_out(before: StoryStep, run: EventRun) -> bool:
+def _only_executes_previous_step(before: StoryStep, run: EventRun) -> bool:
     """Whether `run` only carries out the admission or the eviction `before` it."""
     main = before.main_run
-    if main.turn is not LifecycleChange.EVICTED:
-        return main.turn is LifecycleChange.ADMITTED and run.turn is LifecycleChange.RESUMED
+    if main.lifecycle_change is not LifecycleChange.EVICTED:
+        return (
+            main.lifecycle_change is LifecycleChange.ADMITTED
+            and run.lifecycle_change is LifecycleChange.RESUMED
+        )
     if not isinstance(run.payloads[0], ev.PodDeleted):
-        return run.turn is LifecycleChange.EVICTED and not run.preemptors
+        return run.lifecycle_change is LifecycleChange.EVICTED and not run.preemptors
     victims = {pod for each in before.runs for pod in each.objects}
     return main.change is not None or victims.issuperset(run.objects)
 
 
-def _only_announces(before: StoryStep, run: EventRun) -> bool:
+def _is_announced_by_previous_step(before: StoryStep, run: EventRun) -> bool:
     """Return True if `before` only announces the eviction or success that `run` reports better."""
-    if run.turn is LifecycleChange.EVICTED:
-        return before.stage is not None and _is_premature(before, run)
+    if run.lifecycle_change is LifecycleChange.EVICTED:
+        return before.stage is not None and _began_just_before(before, run)
     has_succeeded = before.key == ("PodUpdated", False, "Succeeded")
-    return run.turn is LifecycleChange.ENDED and not run.is_rejection and has_succeeded
+    return run.lifecycle_change is LifecycleChange.ENDED and not run.is_blocking_event and has_succeeded
 
 
-def _is_premature(wait: StoryStep, run: EventRun) -> bool:
+def _began_just_before(wait: StoryStep, run: EventRun) -> bool:
     """Whether another program began `wait` just before `run`. An attempt of ganger is never left out."""
-    return run.first.at - wait.first.at < SECOND and not wait.attempts
+    return run.first.at - wait.first_event.at < SECOND and not wait.attempt_count
 
 
 def _wait_ending_text(stage: Stage | None, run: EventRun, has_pending: bool) -> str | None:
@@ -229,11 +235,13 @@ def _wait_ending_text(stage: Stage | None, run: EventRun, has_pending: bool) -> 
             return _DELETED if run.is_of_subject else "a group of it was deleted"
         case ev.VerdictObserved(status="True", condition=condition):
             return ADMITTED if is_early and condition != "DisruptionTarget" else None
-        case _ if run.turn is LifecycleChange.RECOVERED:
+        case _ if run.lifecycle_change is LifecycleChange.RECOVERED:
             return "the trouble was over" if stage is Stage.STARTUP else None
         case _:
             return (
-                None if run.turn is None else (_ENDINGS | _RELEASES if is_early else _ENDINGS).get(run.turn)
+                None
+                if run.lifecycle_change is None
+                else (_ENDINGS | _RELEASES if is_early else _ENDINGS).get(run.lifecycle_change)
             )
 
 

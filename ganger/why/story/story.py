@@ -14,12 +14,12 @@ from ganger.domain.kube.wording import count_noun
 from ganger.history.lives import ObjectLife
 from ganger.history.read_changes import LifecycleChange
 from ganger.why.case.case import SCHEDULED_KINDS
+from ganger.why.story.event_runs import ON_NODE, PENDING, SUCCEEDED, EventRun
 from ganger.why.story.excerpt import Excerpt
 from ganger.why.story.item_texts import build_story_item
 from ganger.why.story.items import StoryItem, StoryPage
 from ganger.why.story.past_job import PastJob
 from ganger.why.story.rivals import Rivals
-from ganger.why.story.runs import ON_NODE, PENDING, SUCCEEDED, EventRun
 from ganger.why.story.steps import StoryStep
 
 _HELD_BACK, _CANNOT_START, _MINIMUM = "held back", "cannot start", "minimum"
@@ -50,18 +50,18 @@ def build_story_page(
         positions = (each for each in every if each > after and (before is None or each < before))
         return sorted(positions, reverse=newest_first)
 
-    for life in excerpt.lives[:: -1 if newest_first else 1]:
+    for life in excerpt.object_lifetimes[:: -1 if newest_first else 1]:
         first, last = life.events[0].position, life.events[-1].position
         beyond = [] if limit is None else page_positions()[limit : limit + 1]
         is_off_page = any(last < each if newest_first else first > each for each in beyond)
         if last > after and (before is None or first < before) and not is_off_page:
-            steps = past.steps_of(life, excerpt.begins_after)[1]
+            steps = past.runs_and_steps_of(life, excerpt.position_before_start)[1]
             every |= {
-                step.first.position: (step, life)
+                step.first_event.position: (step, life)
                 for step in steps
                 if not types or step.main_run.first.type in types
             }
-    every |= {gap.position: gap for gap in _gap_items(past) if not types or gap.type in types}
+    every |= {gap.position: gap for gap in _recording_gap_items(past) if not types or gap.type in types}
     page = (every[position] for position in page_positions()[:limit])
     items = tuple(
         each if isinstance(each, StoryItem) else build_story_item(*each, past, audience, on_rivals)
@@ -71,12 +71,12 @@ def build_story_page(
     return StoryPage(summary=_story_summary(past), items=items, next=following)
 
 
-def _gap_items(past: PastJob) -> Iterator[StoryItem]:
+def _recording_gap_items(past: PastJob) -> Iterator[StoryItem]:
     """Yield the last gap of the record, after one item for all earlier ones."""
-    gaps, lives = past.excerpt.gaps(), past.excerpt.lives
+    gaps, lives = past.excerpt.recording_gaps(), past.excerpt.object_lifetimes
     if gaps and lives:
-        runs, steps = past.steps_of(lives[-1], past.excerpt.begins_after)
-        if steps and steps[-1].main_run.turn is LifecycleChange.ENDED:
+        runs, steps = past.runs_and_steps_of(lives[-1], past.excerpt.position_before_start)
+        if steps and steps[-1].main_run.lifecycle_change is LifecycleChange.ENDED:
             gaps = [gap for gap in gaps if gap.position <= runs[-1].first.position]
     for alike in filter(None, (gaps[:-1], gaps[-1:])):
         gap, more = alike[0], f" ({count_noun(len(alike) - 1, 'more gap')})" if alike[1:] else ""
@@ -86,11 +86,14 @@ def _gap_items(past: PastJob) -> Iterator[StoryItem]:
 
 
 def _story_summary(past: PastJob) -> str | None:
-    lives, kind = past.excerpt.lives, past.excerpt.ref.kind
+    lives, kind = past.excerpt.object_lifetimes, past.excerpt.ref.kind
     if not lives or not (find_kind(kind) is None or kind in SCHEDULED_KINDS):
         return None
-    text = _summary_of_life(
-        lives[-1], *past.steps_of(lives[-1], 0), past.excerpt.end_time, is_gang=kind in SCHEDULED_KINDS
+    text = _summarize_wait_and_run_time(
+        lives[-1],
+        *past.runs_and_steps_of(lives[-1], 0),
+        past.excerpt.end_time,
+        is_gang=kind in SCHEDULED_KINDS,
     )
     if lives[-1].events[0].position <= past.first_state and (
         first := past.excerpt.cluster.log.get(past.first_state + 1)
@@ -106,7 +109,7 @@ def _story_summary(past: PastJob) -> str | None:
 # has no Pods yet, or is in a wait of its story. All times are those of the log.
 
 
-def _summary_of_life(
+def _summarize_wait_and_run_time(
     life: ObjectLife, runs: Sequence[EventRun], steps: Sequence[StoryStep], now: int, *, is_gang: bool
 ) -> str:
     """Return a sentence such as `waited 9d19h, and ran for 3m5s`. The story ends at the time `now`."""
@@ -114,7 +117,7 @@ def _summary_of_life(
     levels, is_running, is_waiting, is_off_nodes = Counter[str](), False, False, True
     moments = [
         (at, list(changes))
-        for at, changes in groupby(sorted(_level_changes(life, runs, steps)), lambda c: c[0])
+        for at, changes in groupby(sorted(_counter_deltas_over_time(life, runs, steps)), lambda c: c[0])
     ]
     for (at, changes), (until, _) in pairwise([*moments, (now, [])]):
         for _, name, step in changes:
@@ -159,10 +162,10 @@ def _describe_wait_and_run(waited: int, ran: int, starts: int, *, is_running: bo
     return f"{first}, and {'has run' if is_running else 'ran'} {length}"
 
 
-def _level_changes(
+def _counter_deltas_over_time(
     life: ObjectLife, runs: Sequence[EventRun], steps: Sequence[StoryStep]
 ) -> Iterator[tuple[int, str, int]]:
-    """Yield the times at which the number of Pods of a stage, the number of waits, or minCount changes."""
+    """Yield (time, counter, delta) for the numbers of Pods in each state and of waits, and for minCount."""
     stages: dict[str, str | None] = {}
     pods = sorted(change for run in runs for change in run.pod_changes)
     minimum = 0
@@ -183,7 +186,7 @@ def _level_changes(
         periods = [(one.since.at, one.end, _HELD_BACK) for one in each.unrefused]
         if each.stage is not None:
             periods.append(
-                (each.first.at, each.end, _CANNOT_START if each.stage is Stage.STARTUP else _HELD_BACK)
+                (each.first_event.at, each.end, _CANNOT_START if each.stage is Stage.STARTUP else _HELD_BACK)
             )
         for since, end, name in periods:
             yield since, name, 1

@@ -22,7 +22,7 @@ from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import Payload, PodGroupUpdated, PodUpdated
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.state import State
-from ganger.why.trial.planned_claims import PlannedClaims, number_of_claims
+from ganger.why.trial.planned_claims import PlannedClaims, count_claims_per_pod
 from ganger.why.trial.trial import Trial
 from ganger.worker.cluster import Cluster
 
@@ -49,7 +49,7 @@ def assume_admitted(trial: Trial, group: Group) -> Trial:
     ]
     if waiting:
         manifests = trial.manifests_at(pod.manifest for pod in waiting)
-        return trial.assume(
+        return trial.apply_events(
             [
                 PodUpdated(
                     key=pod.key,
@@ -59,14 +59,16 @@ def assume_admitted(trial: Trial, group: Group) -> Trial:
                 for pod in waiting
             ],
         )
-    return trial.assume(_planned_pod_events(trial, group))
+    return trial.apply_events(_planned_pod_events(trial, group))
 
 
 def assume_basic_policy(trial: Trial, group: Group) -> Trial:
     """Change `trial` so that the Pods of `group` need not wait for each other. Returns `trial`."""
     manifest = trial.manifest_at(group.manifest)
     spec = {**manifest["spec"], "schedulingPolicy": {"basic": {}}}
-    return trial.assume([PodGroupUpdated(key=group.key, object=_encode_manifest({**manifest, "spec": spec}))])
+    return trial.apply_events(
+        [PodGroupUpdated(key=group.key, object=_encode_manifest({**manifest, "spec": spec}))]
+    )
 
 
 def planned_size_and_priority(cluster: Cluster, state: State, group: Group) -> tuple[int, int]:
@@ -101,7 +103,7 @@ def unplannable_sets_reason(sets: Sequence[tuple[str, Mapping[str, Any]]]) -> st
     number = sum(pods["number"] for _, pods in sets)
     if number > MAX_PLANNED_PODS:
         return f"a gang of more than {MAX_PLANNED_PODS:,} Pods is not evaluated before its Pods exist"
-    if sum(pods["number"] * number_of_claims(pods["spec"]) for _, pods in sets) > MAX_PLANNED_CLAIMS:
+    if sum(pods["number"] * count_claims_per_pod(pods["spec"]) for _, pods in sets) > MAX_PLANNED_CLAIMS:
         return f"a gang with more than {MAX_PLANNED_CLAIMS:,} claims is not evaluated before its Pods exist"
     return "" if number else "it asks for no Pods"
 
@@ -140,7 +142,7 @@ def _pod_set_errors(pods: Mapping[str, Any]) -> Iterator[str]:
 
 
 def pod_with_defaults(pods: Mapping[str, Any]) -> Pod:
-    """One Pod of a set, as an API server completes it. Raises BadRequest for a wrong type."""
+    """Return one Pod of a pod set with the API server's defaults. Raises BadRequest for a wrong type."""
     metadata = {"labels": pods["labels"], "name": "a", "namespace": "a"}
     pod = decode(Pod, POD, POD.version, {"metadata": metadata, "spec": pods["spec"]})
     for container in pod.ensured_spec.containers or ():
@@ -150,7 +152,7 @@ def pod_with_defaults(pods: Mapping[str, Any]) -> Pod:
 
 
 def _planned_pod_events(trial: Trial, group: Group) -> Iterator[Payload]:
-    """The Pods of a PodGroup that has none, their claims, and the priority that it gets from them."""
+    """Yield events that add the Pods of an empty PodGroup and their claims, and set its priority."""
     state = trial.state
     sets = _planned_pod_sets(trial.cluster, state, group)
     if not sets:

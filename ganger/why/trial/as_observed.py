@@ -18,9 +18,10 @@ from ganger.why.trial.trial import Trial
 
 
 def observed_events_for(
-    trial: Trial, objects: Iterable[Mapping[str, Any]], known: Iterable[Mapping[str, Any]] = ()
+    trial: Trial, objects: Iterable[Mapping[str, Any]], existing_jobs: Iterable[Mapping[str, Any]] = ()
 ) -> list[ev.Payload]:
-    """The events for `objects` on `trial`, which does not change. `known` are jobs that it has already.
+    """The events for `objects` on `trial`, which does not change. `existing_jobs` are jobs that it has
+    already.
 
     Raises BadRequest for an object that a recorder would not understand.
     """
@@ -32,7 +33,7 @@ def observed_events_for(
         seen = Observation("ADDED", group, manifest["kind"], dict(manifest), version=version)
         return observer.observe(seen, trial.now)
 
-    for job in known:
+    for job in existing_jobs:
         list(observe(job))
     payloads = [payload for manifest in objects for payload in observe(manifest)]
     for payload in payloads:

@@ -32,7 +32,7 @@ _RECENT_EVENTS: Final = 20
 _READ_AHEAD_SIZE: Final = 200
 
 
-class Opinion(NamedTuple):
+class DryRunDecision(NamedTuple):
     """The decision of ganger on `before`; `after` is the State in which it is known.
 
     `judged` names the fields of another system that it has followed. `rule` is one of that system, in words,
@@ -47,7 +47,7 @@ class Opinion(NamedTuple):
 
     @property
     def refuses(self) -> bool:
-        """Whether nothing of it would start."""
+        """True if no Pod would start."""
         return self.decision.attempt.outcome != "scheduled"
 
     @property
@@ -57,8 +57,7 @@ class Opinion(NamedTuple):
         return RecordedAttempt(position, self.decision.attempt, position, self.decision.attempt)
 
     @property
-    def room_text(self) -> str:
-        """Describe for how many Pods there is room, and on which nodes."""
+    def fitting_pods_text(self) -> str:
         return describe_fitting_pods(
             [payload.node for payload in self.decision.bindings], len(self.decision.pods)
         )
@@ -74,7 +73,7 @@ class Opinion(NamedTuple):
         return None
 
 
-class SharedCopy:
+class SharedStateCopy:
     """One copy of `state` on which the refusals of many entities are assumed.
 
     A refusal takes no room, so it changes nothing for the next one. `computed` is for
@@ -85,7 +84,7 @@ class SharedCopy:
     def __init__(self, cluster: Cluster, state: State, now: int, *, for_headlines: bool = False) -> None:
         self.trial, self.for_headlines = Trial(cluster, state, now), for_headlines
         self.newest_node_us = max((node.created_us for node in state.node_records.values()), default=0)
-        self.log = ReadAhead(cluster, state)
+        self.log = EventPrefetcher(cluster, state)
         self.computed: dict[object, object] = {}
         self._state = state
 
@@ -117,7 +116,7 @@ class DryRunScheduler:
         admitted: bool = False,
         single: bool = False,
         made: Mapping[int, Mapping[str, Any]] | None = None,
-        shared: SharedCopy | None = None,
+        shared: SharedStateCopy | None = None,
     ) -> None:
         self.cluster = cluster
         self.subject = subject
@@ -126,20 +125,20 @@ class DryRunScheduler:
         self.single = single
         self.made = made
         self.shared = shared
-        self._opinion: tuple[State, Opinion | None] | None = None
+        self._opinion: tuple[State, DryRunDecision | None] | None = None
 
-    def opinion_on(self, state: State) -> Opinion | None:
-        """The opinion on `state`; None if nothing waits there, or not all of it is there."""
+    def decision_on(self, state: State) -> DryRunDecision | None:
+        """Return what ganger would decide in `state`; None if nothing waits there, or it is incomplete."""
         if self._opinion is None or self._opinion[0] is not state:
             self._opinion = state, self._decide(state)
         return self._opinion[1]
 
     @property
-    def last_opinion(self) -> Opinion | None:
-        """Return the last opinion. After `confirms_refusal` has returned True, it is that refusal."""
+    def last_decision(self) -> DryRunDecision | None:
+        """The latest decision. After `confirms_refusal` has returned True, it is that refusal."""
         return None if self._opinion is None else self._opinion[1]
 
-    def _decide(self, state: State) -> Opinion | None:
+    def _decide(self, state: State) -> DryRunDecision | None:
         entity = self._entity_in(state)
         group = self._group_in(state)
         from ganger.why.trial.admitted_gangs import assume_admitted, assume_basic_policy
@@ -157,7 +156,7 @@ class DryRunScheduler:
             return None
         if group is None or not group.foreign:
             return self._try_entity(state, entity)
-        from ganger.why.trial.volcano_kai_rules import apply_stricter_rules, apply_system_topology
+        from ganger.why.trial.volcano_kai_rules import apply_system_topology, apply_task_and_gpu_share_rules
 
         trial, group = trial.fork(), self._group_in(state) or group
         judged = apply_system_topology(trial, group)
@@ -166,31 +165,31 @@ class DryRunScheduler:
         )
         trial, group = trial.fork(), self._group_in(trial.state) or group
         if not opinion.refuses and (
-            rule := apply_stricter_rules(trial, group, list(state.pending_pods_of(entity)))
+            rule := apply_task_and_gpu_share_rules(trial, group, list(state.pending_pods_of(entity)))
         ):
             narrowed = self._try_entity(trial.state, trial.state.queue.entities[entity.name])
             if narrowed.refuses and self._entity_in(trial.state) is not None:
                 return narrowed._replace(judged=judged, rule=rule)
         return opinion
 
-    def _try_entity(self, state: State, entity: Entity) -> Opinion:
+    def _try_entity(self, state: State, entity: Entity) -> DryRunDecision:
         now = max(self.now, state.at)
         decision = Trial(self.cluster, state, now).decide(entity)
         if decision.attempt.outcome == "scheduled":
-            return Opinion(state, state, decision)
+            return DryRunDecision(state, state, decision)
         shared = self.shared
         trial = (
             shared.trial
             if shared and shared.can_assume_refusal(state, entity)
             else Trial(self.cluster, state, now)
         )
-        attempted = trial.assume([decision.attempt])  # alone: no Pod is evicted
-        return Opinion(state, attempted.state, decision)
+        attempted = trial.apply_events([decision.attempt])  # alone: no Pod is evicted
+        return DryRunDecision(state, attempted.state, decision)
 
     def confirms_refusal(
         self, state: State, refusal: SchedulerRefusal, *, listed: bool = False
     ) -> bool | None:
-        """Whether ganger refuses it, or part of it, on what there was at the `refusal` of a scheduler.
+        """Return True if ganger also refuses a Pod of the subject, on the cluster as at `refusal`.
 
         `state` is the present one. None if it was not there, or if that moment was pruned and has no advice.
         With `listed` the refusal may be older than its position.
@@ -199,20 +198,24 @@ class DryRunScheduler:
         has_history = bool({"watch", "audit"} & set(sources.split()))
         if self.shared is not None and has_history:
             entity = self._entity_in(state)
-            return (entity is not None and not state.queue.is_woken(entity) and self._refuses(state)) or None
+            return (
+                entity is not None and not state.queue.is_woken(entity) and self._refuses_any_pod(state)
+            ) or None
         if self.shared is not None and refusal.at < self.shared.newest_node_us:
             return None
-        if listed and has_history and self._refused_when_recorded(state, refusal):
+        if listed and has_history and self._refuses_near_recorded_time(state, refusal):
             return True
         if listed or not has_history:
-            return self._refuses(self._without_later_nodes(state, refusal))
+            return self._refuses_any_pod(self._without_later_nodes(state, refusal))
         seen = self._states_at_refusal(state, refusal)
-        answer = next(map(self._refuses, seen), None)
+        answer = next(map(self._refuses_any_pod, seen), None)
         if answer is None and refusal.position < self.cluster.log.position_before_start():
             return self._last_advice_refuses(state)
-        return answer or any(self._may_be_tried(then) and self._refuses(then) for then in seen) or answer
+        return (
+            answer or any(self._may_be_tried(then) and self._refuses_any_pod(then) for then in seen) or answer
+        )
 
-    def _refused_when_recorded(self, state: State, refusal: SchedulerRefusal) -> bool:
+    def _refuses_near_recorded_time(self, state: State, refusal: SchedulerRefusal) -> bool:
         """Whether ganger refuses all its present members on a State near `refusal`.
 
         A recorder which catches up gives advice only at the end. Room can have become free by then.
@@ -222,12 +225,12 @@ class DryRunScheduler:
             return False
         complete = max((pod.arrival for pod in state.pending_pods_of(entity)), default=0)
         return any(
-            then.position >= complete and self._refuses(then)
+            then.position >= complete and self._refuses_any_pod(then)
             for then in self._states_at_refusal(state, refusal)
         )
 
     def _last_advice_refuses(self, state: State) -> bool | None:
-        """Whether the last advice refuses it. A prune preserves that advice."""
+        """Return True if ganger's last logged decision refuses the subject. A prune preserves that one."""
         entity = self._entity_in(state)
         if entity is None or self.admitted or self.single:  # advice is not on such a changed State
             return None
@@ -237,12 +240,12 @@ class DryRunScheduler:
         return advice.agreement == AGREES
 
     def _may_be_tried(self, state: State) -> bool:
-        """Whether its scheduler may try it in `state`. kube-scheduler tries no gang that lacks members."""
+        """Return True if the subject may be tried in `state`. kube-scheduler skips incomplete gangs."""
         entity, group = self._entity_in(state), self._group_in(state)
         return entity is None or entity.gate is None or group is None or group.foreign
 
-    def _refuses(self, state: State) -> bool | None:
-        opinion = self.opinion_on(state)
+    def _refuses_any_pod(self, state: State) -> bool | None:
+        opinion = self.decision_on(state)
         if opinion is not None:
             return not opinion.decision.binds_all_tried_pods
         return None if self._entity_in(state) is None else True  # it lacks members
@@ -281,33 +284,32 @@ class DryRunScheduler:
         """Return `state` without the nodes created after `refusal`: a list shows only a later moment."""
         later = [node for node in state.node_records.values() if node.created_us > refusal.at]
         gone = [NodeDeleted(key=node.key, uid=node.uid) for node in later]
-        return Trial(self.cluster, state, 0, self.made).assume(gone).state
+        return Trial(self.cluster, state, 0, self.made).apply_events(gone).state
 
     def _entity_in(self, state: State) -> Entity | None:
         record = record_of(state, *self.subject.split("/", 1))
-        return entity_of(state, record) if isinstance(record, Pod | Group) else None
+        return queue_entity_of(state, record) if isinstance(record, Pod | Group) else None
 
     def _group_in(self, state: State) -> Group | None:
-        """The group itself, or that of the Pod."""
         record = record_of(state, *self.subject.split("/", 1))
-        return group_of(state, record) if isinstance(record, Pod | Group) else None
+        return own_or_pod_group(state, record) if isinstance(record, Pod | Group) else None
 
 
-def entity_of(state: State, record: Pod | Group) -> Entity | None:
+def queue_entity_of(state: State, record: Pod | Group) -> Entity | None:
     """Return the entity with which `record` waits in the queue; None if it does not wait."""
     if isinstance(record, Group):
         return state.entity_of_group(record.kind, record.key)
     return None if record.node is not None or record.terminal else state.entity_of(record)
 
 
-def group_of(state: State, record: Pod | Group) -> Group | None:
+def own_or_pod_group(state: State, record: Pod | Group) -> Group | None:
     """The group that `record` is or is in; None if that is not there."""
     if isinstance(record, Group):
         return record
     return None if record.group is None else state.groups.get(record.group)
 
 
-class ReadAhead:
+class EventPrefetcher:
     """A cache that reads the events of queued attempts and of other systems' gangs in blocks."""
 
     def __init__(self, cluster: Cluster, state: State) -> None:
@@ -315,17 +317,18 @@ class ReadAhead:
         self._events: dict[int, Event] = {}
 
     def event(self, position: int) -> Event:
-        """As `Cluster.event`."""
         if position not in self._events:
-            first = bisect_left(self._expected, position) // _READ_AHEAD_SIZE * _READ_AHEAD_SIZE
-            self._events |= self._cluster.events_at(self._expected[first : first + _READ_AHEAD_SIZE])
+            first = bisect_left(self._positions_to_prefetch, position) // _READ_AHEAD_SIZE * _READ_AHEAD_SIZE
+            self._events |= self._cluster.events_at(
+                self._positions_to_prefetch[first : first + _READ_AHEAD_SIZE]
+            )
         return self._events.get(position) or self._cluster.event(position)
 
     def manifest_at(self, position: int) -> Mapping[str, Any]:
         return manifest_in(self.event(position))
 
     @cached_property
-    def _expected(self) -> list[int]:
+    def _positions_to_prefetch(self) -> list[int]:
         entities = self._state.queue.entities.values()
         attempts = {at for each in entities for at in (each.last_attempt, each.findings_at) if at}
         return sorted(attempts.union(each.manifest for each in self._state.groups.values() if each.foreign))

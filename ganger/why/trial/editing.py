@@ -94,39 +94,41 @@ def _rewrite_and_apply(batch: Batch, manifest: Manifest, rewrite: Rewrite) -> Pu
 # Edits of kinds that are only read, and what the controller of a job does after one.
 
 
-def read_kind_for(manifest: Mapping[str, Any], readers: ReadersByKind = READER_OF) -> ReadKind | None:
-    """The kind of `manifest`, if that is only read."""
+def read_only_kind_of_manifest(
+    manifest: Mapping[str, Any], readers: ReadersByKind = READER_OF
+) -> ReadKind | None:
+    """Return the kind of `manifest` if ganger only reads it, such as a Job or a queue; else None."""
     kind = qualified_kind(manifest)
     return readers[kind].declared if kind in readers else _DECLARED.get(kind)
 
 
-def read_kind_of(edit: Edit, readers: ReadersByKind) -> ReadKind | None:
-    """The kind of the object that `edit` changes, if that is only read."""
+def read_only_kind_of_edit(edit: Edit, readers: ReadersByKind) -> ReadKind | None:
+    """Return the kind that `edit` changes if ganger only reads it, such as a Job or a queue; else None."""
     if isinstance(edit, PutObject):
-        return read_kind_for(edit.manifest, readers)
+        return read_only_kind_of_manifest(edit.manifest, readers)
     if isinstance(edit, ChangeObject | DeleteObject):
         return readers[edit.kind].declared if is_job_kind(edit.kind) else _DECLARED.get(edit.kind)
     return None
 
 
-def ref_of(kind: ReadKind, manifest: Mapping[str, Any]) -> Ref:
+def ref_from_manifest(kind: ReadKind, manifest: Mapping[str, Any]) -> Ref:
     """The object that `manifest` means. Raises BadRequest if it has no name."""
     name = manifest_name(manifest)
     namespace = str(manifest["metadata"].get("namespace") or "default") if kind.kind.namespaced else ""
     return Ref(kind.kind.name, namespace, name)
 
 
-def read_kind_edit_events(
+def events_for_read_only_edit(
     state: State, manifests_at: ManifestsAt, kind: ReadKind, edit: Edit, uid: str
 ) -> list[Payload]:
     """The events of an edit of an object of `kind`. A new object gets `uid`. Raises NotFound, BadRequest."""
     assert isinstance(edit, PutObject | ChangeObject | DeleteObject)
-    key = ref_of(kind, edit.manifest).key if isinstance(edit, PutObject) else edit.key
+    key = ref_from_manifest(kind, edit.manifest).key if isinstance(edit, PutObject) else edit.key
     ref = Ref.parse(f"{kind.kind.name}/{key}")
     reader = readers_in(state)[kind.name] if is_job_kind(kind.name) else None
     stored = state.read_objects.get(kind.name, {}).get(key)
     if isinstance(edit, PutObject):
-        manifest = _merge_applied(
+        manifest = _merge_applied_manifest(
             kind, ref, edit.manifest, {"metadata": {"uid": uid}} if stored is None else stored.manifest
         )
     elif stored is None:
@@ -149,17 +151,17 @@ def read_kind_edit_events(
     if reader.keeps_its_size and before is not None and facts.roles != before.roles:
         # It is submitted again.
         return [seen, *job_deletion_events(job._replace(parts=job.parts[1:], groups=()))]
-    return [seen, *map(_pod_deleted_event, _outdated_pods(job, reader, facts))]
+    return [seen, *map(_pod_deleted_event, _pods_lost_by_job_change(job, reader, facts))]
 
 
-def _merge_applied(
-    kind: ReadKind, ref: Ref, wanted: Mapping[str, Any], known: Mapping[str, Any]
+def _merge_applied_manifest(
+    kind: ReadKind, ref: Ref, wanted: Mapping[str, Any], stored: Mapping[str, Any]
 ) -> dict[str, Any]:
-    """Return the trimmed fields of `wanted`, with what the cluster wrote into the `known` object."""
-    metadata = {**known["metadata"], **wanted["metadata"], "name": ref.name, "namespace": ref.namespace}
-    metadata["uid"] = known["metadata"].get("uid", "")
+    """Return the trimmed fields of `wanted`, with what the cluster wrote into the `stored` object."""
+    metadata = {**stored["metadata"], **wanted["metadata"], "name": ref.name, "namespace": ref.namespace}
+    metadata["uid"] = stored["metadata"].get("uid", "")
     try:
-        trimmed = pick_declared_fields(kind, {**wanted, "metadata": metadata, "status": known.get("status")})
+        trimmed = pick_declared_fields(kind, {**wanted, "metadata": metadata, "status": stored.get("status")})
     except ValueError as error:
         raise BadRequest(f'{ref.kind} "{ref.name}" is invalid: {error}') from error
     manifest: dict[str, Any] = json.decode(trimmed.body)
@@ -167,7 +169,7 @@ def _merge_applied(
 
 
 def job_deletion_events(job: JobView) -> Iterator[Payload]:
-    """The events with which a job goes, and all that it owns."""
+    """Yield the events that delete a job and all that it owns."""
     yield from map(_pod_deleted_event, job.pods)
     for group in job.groups:
         deleted = PodGroupDeleted if group.kind == POD_GROUP else CompositePodGroupDeleted
@@ -177,7 +179,7 @@ def job_deletion_events(job: JobView) -> Iterator[Payload]:
             yield ObjectGone(key=part.ref.key, kind=part.declared.name, uid=part.uid)
 
 
-def _outdated_pods(job: JobView, reader: JobReader, facts: JobFacts) -> list[Pod]:
+def _pods_lost_by_job_change(job: JobView, reader: JobReader, facts: JobFacts) -> list[Pod]:
     """The Pods that a job loses if its object says `facts`. Those that it then lacks are planned anew."""
     before = job.parts[0].facts if job.parts else None
     if before is None:

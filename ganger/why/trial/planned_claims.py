@@ -23,8 +23,7 @@ if TYPE_CHECKING:
     from ganger.worker.batch import Batch
 
 
-def number_of_claims(spec: Mapping[str, Any]) -> int:
-    """Count the claims that controllers create for each Pod with `spec`."""
+def count_claims_per_pod(spec: Mapping[str, Any]) -> int:
     volumes = sum("ephemeral" in volume for volume in spec.get("volumes") or ())
     return volumes + sum(bool(entry.template) for entry in parse_claim_entries(spec))
 

@@ -23,7 +23,7 @@ _TERMINATION_SLACK_US: Final = 60 * SECOND
 """The time that a kubelet may need after the grace period."""
 
 
-def prolong_setbacks(state: State, now: int, end: int) -> None:
+def extend_node_skips_and_pauses(state: State, now: int, end: int) -> None:
     """Let the skips, closures and pauses of preemption that are in force at `now` last until `end`."""
     setbacks = state.gpu.setbacks
 
@@ -42,7 +42,7 @@ def prolong_setbacks(state: State, now: int, end: int) -> None:
             state.gpu.jobs[job] = replace(record, pause=longer)
 
 
-def relies_on_healing(before: State, after: State, entity: Entity, happened: Iterable[Payload]) -> bool:
+def relies_on_node_recovery(before: State, after: State, entity: Entity, happened: Iterable[Payload]) -> bool:
     """Whether a Pod of `entity` got a node that may refuse it, or one from which a stuck Pod has vanished.
 
     `before` is the cluster as it is, and `after` its copy. An edit that deletes a job removes all its Pods.

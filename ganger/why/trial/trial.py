@@ -38,7 +38,7 @@ from ganger.domain.state.state import State
 from ganger.why.counterfactuals.goal import StartGoal
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.counterfactuals.would_help import waiting_entity
-from ganger.why.trial.setbacks import is_termination_overdue, prolong_setbacks
+from ganger.why.trial.setbacks import extend_node_skips_and_pauses, is_termination_overdue
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
@@ -50,10 +50,12 @@ _BUDGET: Final[ContextVar[SearchBudget | None]] = ContextVar("budget", default=N
 
 
 class Trial:
-    """`state` of `cluster` at `now`, in microseconds. The given State is forked before the first change.
+    """An in-memory copy of `cluster` in `state` at `now` (microseconds), on which changes are tried.
 
     If `state` is that of another Trial, `made` are the manifests which the log does not have. `payloads` are
     all that has happened on it.
+
+    The given State is forked before the first change.
     """
 
     def __init__(
@@ -85,7 +87,7 @@ class Trial:
     def manifest_at(self, position: int) -> Mapping[str, Any]:
         return self.manifests_at((position,))[position]
 
-    def assume(self, payloads: Iterable[Payload]) -> "Trial":
+    def apply_events(self, payloads: Iterable[Payload]) -> "Trial":
         """Let `payloads` happen, without admission. Returns this Trial."""
         self._append(payloads)
         return self
@@ -98,12 +100,12 @@ class Trial:
         other deletion takes time either.
         """
         from ganger.domain.workloads.jobs.registry import readers_in
-        from ganger.why.trial.editing import apply_edit, read_kind_edit_events, read_kind_of
+        from ganger.why.trial.editing import apply_edit, events_for_read_only_edit, read_only_kind_of_edit
 
         plain: list[Edit] = []
         batch, gone = self.new_batch(), dict[Payload, None]()
         for edit in edits:
-            kind = read_kind_of(edit, readers_in(self.state))
+            kind = read_only_kind_of_edit(edit, readers_in(self.state))
             if gone and not (kind and isinstance(edit, DeleteObject)):
                 self._append(gone)
                 batch, gone = self.new_batch(), {}
@@ -111,7 +113,7 @@ class Trial:
                 plain += apply_edit(batch, edit, at_once=at_once)
                 continue
             self._append(batch.payloads)
-            payloads = read_kind_edit_events(self.state, self.manifests_at, kind, edit, self.new_uid())
+            payloads = events_for_read_only_edit(self.state, self.manifests_at, kind, edit, self.new_uid())
             if isinstance(edit, DeleteObject):  # jobs go together, so that their owners are indexed only once
                 gone |= dict.fromkeys(payloads)
             else:
@@ -147,9 +149,9 @@ class Trial:
 
         No other waiting entity is tried, but it retains the nodes that are nominated or reserved for it. No
         Pod ends by itself, no stuck Pod ends, and no avoided node opens. Nodes and controllers act before the
-        scheduler, as in the worker. Raises CutOff.
+        scheduler, as in the worker. Raises `BudgetExhausted`.
         """
-        with interrupted_by(budget):
+        with budget_interrupts_cel(budget):
             return self._run_until_goal(goal, budget)
 
     def _run_until_goal(self, goal: StartGoal, budget: SearchBudget) -> tuple[str, ...] | None:
@@ -159,12 +161,14 @@ class Trial:
 
         state, end = self._writable_state(), self.now + MAX_TRIAL_US
         self._append(new_stuck_events(state, self.now))
-        prolong_setbacks(state, self.now, end + 1)
+        extend_node_skips_and_pauses(state, self.now, end + 1)
         changing = [
-            key for key in starting_or_ending_pod_keys(state.pods.values()) if not self._is_stuck(key)
+            key
+            for key in starting_or_ending_pod_keys(state.pods.values())
+            if not self._is_stuck_terminating(key)
         ]
         for key in changing:
-            _prolong_pod(state, key)
+            _prevent_natural_pod_end(state, key)
         kubelet, controllers = Kubelet(state, changing), ControllerManager(state)
         evicted: list[str] = []
         refused_at: tuple[int, int] | None = None  # a position and a time
@@ -190,12 +194,12 @@ class Trial:
                 if isinstance(each, PodEvicted):
                     evicted.append(each.pod)
                 elif isinstance(each, PodAdded | PodUpdated) and each.key in state.pods:
-                    _prolong_pod(state, each.key)
+                    _prevent_natural_pod_end(state, each.key)
             kubelet.plan_for_events(state, events)
             controllers.enqueue_for_events(state, events)
         return tuple(evicted)
 
-    def _is_stuck(self, key: str) -> bool:
+    def _is_stuck_terminating(self, key: str) -> bool:
         """Return True if the Pod is stuck terminating. In a simulation only the policy decides that."""
         state = self.state
         if state.observed is None:
@@ -203,7 +207,6 @@ class Trial:
         return is_termination_overdue(state, state.pods[key], self.now)
 
     def new_batch(self) -> "Batch":
-        """An empty batch on `state` as it is now."""
         from ganger.worker.batch import Batch
 
         return Batch(self.state, self.manifest_at, now=self.now, new_uid=self.new_uid)
@@ -229,7 +232,7 @@ class Trial:
         return events
 
 
-def _prolong_pod(state: State, key: str) -> None:
+def _prevent_natural_pod_end(state: State, key: str) -> None:
     """Let a Pod outlast the Trial. For a hold it is still one that ends by itself."""
     if (pod := state.pods[key]).run_us is not None or pod.spec.deadline_s is not None:
         state.writable_pod(key).run_us = LATEST
@@ -264,8 +267,8 @@ class LazyManifests(Mapping[int, Mapping[str, Any]]):
 
 
 @contextmanager
-def interrupted_by(budget: SearchBudget) -> Iterator[None]:
-    """In this context, CutOff is raised before the next run of a CEL selector once `budget` says stop."""
+def budget_interrupts_cel(budget: SearchBudget) -> Iterator[None]:
+    """Raise `BudgetExhausted` before the next CEL selector in this context, once `budget` says stop."""
     token = _BUDGET.set(budget)
     try:
         yield
@@ -275,7 +278,7 @@ def interrupted_by(budget: SearchBudget) -> Iterator[None]:
 
 def _check_budget() -> None:
     if (budget := _BUDGET.get()) is not None:
-        budget.check_stop()
+        budget.raise_if_stopped()
 
 
 CHECKS.append(_check_budget)

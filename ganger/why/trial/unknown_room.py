@@ -13,13 +13,13 @@ from ganger.domain.scheduling.cycle import decide_for
 from ganger.domain.state.objects import Group
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
-from ganger.why.trial.dry_run_scheduler import Opinion
+from ganger.why.trial.dry_run_scheduler import DryRunDecision
 from ganger.worker.cluster import Cluster
 
 _ROLE_TAINT_PREFIX: Final = "node-role.kubernetes.io/"
 
 
-def unknown_room_reason(cluster: Cluster, state: State, group: Group, opinion: Opinion | None) -> str:
+def unknown_room_reason(cluster: Cluster, state: State, group: Group, opinion: DryRunDecision | None) -> str:
     """Return why ganger cannot tell whether there is room for `group`; empty if it can.
 
     `opinion` is that on `state` with the group admitted.
@@ -61,11 +61,11 @@ def describe_total_shortage(cluster: Cluster, state: State, group: Group) -> str
     return ""
 
 
-def _unjudged_claims_reason(cluster: Cluster, state: State, group: Group, opinion: Opinion) -> str:
+def _unjudged_claims_reason(cluster: Cluster, state: State, group: Group, opinion: DryRunDecision) -> str:
     """Return why the room in `opinion` proves nothing; empty if all volumes and devices were judged."""
     from ganger.why.trial.admitted_gangs import unjudged_volume_clauses
 
-    fits = f"{opinion.room_text} by the rules that ganger models"
+    fits = f"{opinion.fitting_pods_text} by the rules that ganger models"
     if volume := next(unjudged_volume_clauses(cluster, state, group), None):
         return f"{fits}, but {volume}"
     pods = [opinion.before.pods[place.pod] for place in opinion.decision.bindings]
@@ -73,7 +73,7 @@ def _unjudged_claims_reason(cluster: Cluster, state: State, group: Group, opinio
     return f"{fits}, but its claims may decide. {describe_unread_kinds(state, unread)}" if unread else ""
 
 
-def _fits_without_taints(opinion: Opinion) -> bool:
+def _fits_without_taints(opinion: DryRunDecision) -> bool:
     """Return True if the gang would fit with the taints tolerated that its Pods may tolerate.
 
     A PodGroup of Volcano has no tolerations. Kueue adds those of a ResourceFlavor when it admits.

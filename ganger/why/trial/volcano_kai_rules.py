@@ -35,7 +35,7 @@ NO_SHARED_GPU: Final = "No shared GPU has room, so it needs a free one"
 def resolve_topology_aliases(trial: Trial, group: Group) -> bool:
     """Replace the aliases of KAI's levels by node labels. Returns whether its Topology is known."""
     state = trial.state
-    root, spec = _root_and_spec(state, group, KAI_POD_GROUP)
+    root, spec = _root_group_and_its_spec(state, group, KAI_POD_GROUP)
     names = {
         each.get("topologyConstraint", {}).get("topology") for each in (spec, *spec.get("subGroups", ()))
     }
@@ -52,14 +52,16 @@ def resolve_topology_aliases(trial: Trial, group: Group) -> bool:
     }
     aliased = [each for each in groups.values() if each.topology_key in labels]
     if aliased:
-        trial.assume([_topology_update_event(trial, each, labels[each.topology_key]) for each in aliased])
+        trial.apply_events(
+            [_topology_update_event(trial, each, labels[each.topology_key]) for each in aliased]
+        )
     return True
 
 
 def constrain_to_hyper_node(trial: Trial, group: Group) -> bool:
     """Make Volcano's HyperNodes the domains of a gang that must be in one. Returns whether it did."""
     state = trial.state
-    root, spec = _root_and_spec(state, group, VOLCANO_POD_GROUP)
+    root, spec = _root_group_and_its_spec(state, group, VOLCANO_POD_GROUP)
     topology = spec.get("networkTopology")
     if not topology or topology.get("mode", "hard") != "hard":
         return False
@@ -71,7 +73,7 @@ def constrain_to_hyper_node(trial: Trial, group: Group) -> bool:
         node = manifests[state.node_records[name].manifest]
         metadata = {**node["metadata"], "labels": {**node["metadata"].get("labels", {}), label: domain}}
         payloads.append(NodeUpdated(key=name, object=Raw(canonical_json({**node, "metadata": metadata}))))
-    trial.assume([*payloads, _topology_update_event(trial, root, label)])
+    trial.apply_events([*payloads, _topology_update_event(trial, root, label)])
     return True
 
 
@@ -82,16 +84,19 @@ def apply_system_topology(trial: Trial, group: Group) -> tuple[str, ...]:
     return (NETWORK_TOPOLOGY,) if constrain_to_hyper_node(trial, group) else ()
 
 
-def apply_stricter_rules(trial: Trial, group: Group, pods: Sequence[Pod]) -> str:
-    """Ask for more than the gang's minimum does, but for no more than its scheduler does. So a refusal on
-    `trial` is certain. Returns the rule in words; nothing if there is none."""
+def apply_task_and_gpu_share_rules(trial: Trial, group: Group, pods: Sequence[Pod]) -> str:
+    """Add Volcano's task minimums or KAI's GPU sharing to `trial`. Return the rule in words, or "".
+
+    This asks for more than the gang's minimum does, but for no more than its scheduler does. So a refusal
+    on `trial` is certain.
+    """
     return _require_task_minimums(trial, group) or _require_free_gpu(trial, pods)
 
 
 def _require_task_minimums(trial: Trial, group: Group) -> str:
     """Leave only the Pods that the tasks of a Volcano gang need, and need all of them."""
     state = trial.state
-    tasks = _root_and_spec(state, group, VOLCANO_POD_GROUP)[1].get("minTaskMember", {})
+    tasks = _root_group_and_its_spec(state, group, VOLCANO_POD_GROUP)[1].get("minTaskMember", {})
     if len(tasks) < 2 or MINIMUM_OF_TASKS not in trial.manifest_at(group.manifest)["spec"].get(
         "notJudged", ()
     ):
@@ -105,7 +110,7 @@ def _require_task_minimums(trial: Trial, group: Group) -> str:
     if len(spare) == len(pending):
         return ""
     policy = {"gang": {"minCount": len(bound) + len(pending) - len(spare)}}
-    trial.assume([*spare, _group_update_event(trial, group, schedulingPolicy=policy)])
+    trial.apply_events([*spare, _group_update_event(trial, group, schedulingPolicy=policy)])
     needs = ", ".join(f"{number} of {task}" for task, number in sorted(tasks.items()))
     return f"each task needs its own minimum (spec.minTaskMember): {needs}"
 
@@ -128,7 +133,7 @@ def _require_free_gpu(trial: Trial, pods: Sequence[Pod]) -> str:
     resources = first.get("resources", {})
     first = {**first, "resources": {**resources, "requests": {**resources.get("requests", {}), gpu: "1"}}}
     body = {**manifest, "spec": {**manifest["spec"], "containers": [first, *others]}}
-    trial.assume([PodUpdated(key=pod.key, group=pod.group, object=Raw(canonical_json(body)))])
+    trial.apply_events([PodUpdated(key=pod.key, group=pod.group, object=Raw(canonical_json(body)))])
     share = f"{annotation}: {manifest['metadata']['annotations'][annotation]}"
     return f"{pod.name} asks for a part of a GPU ({share}). {NO_SHARED_GPU}"
 
@@ -149,7 +154,7 @@ def _gpu_sharing_pods(trial: Trial, pods: Sequence[Pod]) -> Iterator[tuple[Pod, 
             yield pod, manifests[pod.manifest], name
 
 
-def _root_and_spec(state: State, group: Group, kind: ReadKind) -> tuple[Group, Mapping[str, Any]]:
+def _root_group_and_its_spec(state: State, group: Group, kind: ReadKind) -> tuple[Group, Mapping[str, Any]]:
     """The root above `group`, and the spec of its object; an empty one if that is not of `kind`."""
     root = state.forest.ancestor_chain(group.kind, group.key).root or group
     found = find_manifest(state, kind, root.key)

@@ -29,7 +29,7 @@ from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.history.lookup.jobs import all_jobs
 from ganger.store.log import EventLog
 from ganger.why.case.case import SCHEDULED_KINDS, Case
-from ganger.why.checks.outlook import outlook_of
+from ganger.why.checks.outlook import classify_waiting_or_stuck
 from ganger.why.checks.started import has_started, is_obviously_running
 from ganger.why.waiting.many_jobs import ManyJobs, gpu_demand_of, wait_start_of
 from ganger.worker.cluster import Cluster
@@ -54,7 +54,10 @@ class JobWithCause(NamedTuple):
 
 
 class _CheckedJob(NamedTuple):
-    """`cause` is None if it has started. `names` are those of its objects `at` that time; None: not yet."""
+    """The last check of a job, `at` a time (None: not yet), with the `names` of its objects then.
+
+    `cause` is None if the job has started.
+    """
 
     at: int | None
     uid: str
@@ -86,7 +89,7 @@ class KnownJobs(NamedTuple):
 
 
 class JobsByCause:
-    """Follows the jobs of `cluster`.
+    """Tracks why each job of `cluster` has not started, and rechecks only those that may have changed.
 
     One thread at a time may call `refresh_jobs`, and any thread `cached_jobs`.
     """
@@ -120,7 +123,7 @@ class JobsByCause:
         return KnownJobs([job.cause for job in every if job.cause], sum(job.at is None for job in every))
 
     def _recheck_jobs(self, state: State, now: int, due: set[str], between_jobs: Callable[[], None]) -> None:
-        changes = _changes_in(self._cluster.log, self._position, state.position)
+        changes = _changed_objects_between(self._cluster.log, self._position, state.position)
         places = {*due, *changes.names, *changes.shared, *filter(changes.affect_namespace, self._checked)} - {
             ""
         }
@@ -135,28 +138,27 @@ class JobsByCause:
             for case in map(many.case_of, all_jobs(self._cluster, state, place)):
                 between_jobs()
                 if not is_obviously_running(case):
-                    job = jobs[case.ref] = _carry_over_check(case, earlier.get(case.ref))
-                    if _needs_recheck(job, now) or _has_changed(case, job, changes):
+                    job = jobs[case.ref] = _earlier_check_if_same_uid(case, earlier.get(case.ref))
+                    if _needs_recheck(job, now) or _is_job_affected(case, job, changes):
                         outdated.append(case)
         self._checked = {place: jobs for place, jobs in checked.items() if jobs}
         # 2. Check them. A Case is dropped at once, since it caches its analysis.
         while outdated:
             between_jobs()
             jobs = checked[(case := outdated.popleft()).ref.namespace]
-            cause = _check_job(many, case, jobs[case.ref].cause)
+            cause = _find_job_cause(many, case, jobs[case.ref].cause)
             jobs[case.ref] = _CheckedJob(now, _uid_of(case), _object_names_in(case), cause)
         self._position = state.position
 
 
-def _carry_over_check(case: Case, earlier: _CheckedJob | None) -> _CheckedJob:
-    """`earlier`, unless that is another job with the same name."""
+def _earlier_check_if_same_uid(case: Case, earlier: _CheckedJob | None) -> _CheckedJob:
     uid = _uid_of(case)
     return (
         earlier if earlier is not None and earlier.uid == uid else _CheckedJob(None, uid, frozenset(), None)
     )
 
 
-def _has_changed(case: Case, job: _CheckedJob, changes: _ChangesSince) -> bool:
+def _is_job_affected(case: Case, job: _CheckedJob, changes: _ChangesSince) -> bool:
     place, names = case.ref.namespace, _object_names_in(case)
     return (
         job.names != names
@@ -181,7 +183,7 @@ def _object_names_in(case: Case) -> frozenset[str]:
     return frozenset(key.partition("/")[2] for key in keys)
 
 
-def _check_job(many: ManyJobs, case: Case, before: JobWithCause | None) -> JobWithCause | None:
+def _find_job_cause(many: ManyJobs, case: Case, before: JobWithCause | None) -> JobWithCause | None:
     """Return the job with its cause; None if it has started.
 
     A wait goes on while Pods and Events are replaced. At the latest, it began when it was first seen.
@@ -193,11 +195,11 @@ def _check_job(many: ManyJobs, case: Case, before: JobWithCause | None) -> JobWi
     if before is not None:
         since = min(since, before.since)
     return JobWithCause(
-        case.ref, findings[0].code, outlook_of(case, findings), gpu_demand_of(case).gpus, since
+        case.ref, findings[0].code, classify_waiting_or_stuck(case, findings), gpu_demand_of(case).gpus, since
     )
 
 
-def _changes_in(log: EventLog, after: int, until: int) -> _ChangesSince:
+def _changed_objects_between(log: EventLog, after: int, until: int) -> _ChangesSince:
     if after <= log.position_before_start() or not 0 <= until - after <= _MAX_EVENTS:
         return _ChangesSince(everything=True)
     changes = _ChangesSince()

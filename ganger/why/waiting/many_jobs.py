@@ -23,13 +23,13 @@ from ganger.domain.workloads.creation.missing_pods import pending_creation_of
 from ganger.domain.workloads.creation.template_defaults import template_as_created
 from ganger.domain.workloads.jobs.reader import is_active
 from ganger.why.case.case import Case
-from ganger.why.case.equal_jobs import first_equal_case
-from ganger.why.case.job_gpus import PodCountAndGpus, gpu_counts_for, gpus_of_template, gpus_per_pod
+from ganger.why.case.equal_jobs import representative_case
+from ganger.why.case.job_gpus import PodCountAndGpus, gpu_counter_for, gpus_of_template, gpus_per_pod
 from ganger.why.checks.reported_cause import with_reported_cause
 from ganger.why.checks.runner import findings_of
 from ganger.why.checks.started import failing_containers, is_pod_running, runs_on_lost_node
 from ganger.why.trial.admitted_gangs import unplannable_group_reason
-from ganger.why.trial.dry_run_scheduler import SharedCopy
+from ganger.why.trial.dry_run_scheduler import SharedStateCopy
 from ganger.worker.cluster import Cluster
 
 
@@ -38,7 +38,7 @@ class ManyJobs:
 
     def __init__(self, cluster: Cluster, state: State, now: int, *, for_headlines: bool = False) -> None:
         self._cluster, self._state, self._now = cluster, state, now
-        self._shared = SharedCopy(cluster, state, now, for_headlines=for_headlines)
+        self._shared = SharedStateCopy(cluster, state, now, for_headlines=for_headlines)
 
     def case_of(self, ref: Ref) -> Case:
         return Case(self._cluster, self._state, self._now, ref, shared=self._shared)
@@ -46,16 +46,18 @@ class ManyJobs:
     def run_checks(self, case: Case) -> tuple[Case, list[Finding]]:
         """The findings of a job, and the Case that they are about."""
         if case.waits_for_other_schedulers:
-            return self._as_observed_only.run_checks(self._as_observed_only.case_of(case.ref))
+            return self._as_if_ganger_only_observes.run_checks(
+                self._as_if_ganger_only_observes.case_of(case.ref)
+            )
         return case, with_reported_cause(case, findings_of(case))
 
     @cached_property
-    def _as_observed_only(self) -> "ManyJobs":
+    def _as_if_ganger_only_observes(self) -> "ManyJobs":
         return ManyJobs(self._cluster, fork_as_observed_only(self._state), self._now)
 
 
 class GpuDemand(NamedTuple):
-    """`unknown` names the resources whose share of a card is a guess."""
+    """The GPUs that a job requests. `unknown` names the resources whose share of a card is a guess."""
 
     gpus: Gpus
     unknown: tuple[str, ...]
@@ -63,10 +65,10 @@ class GpuDemand(NamedTuple):
 
 def gpu_demand_of(case: Case) -> GpuDemand:
     """Return the GPUs of the job's existing and missing Pods. Unknown requests count as none."""
-    return (case if case.job.pods else first_equal_case(case)).cached(_compute_demand)
+    return (case if case.job.pods else representative_case(case)).cached(_compute_gpu_demand)
 
 
-def _compute_demand(case: Case) -> GpuDemand:
+def _compute_gpu_demand(case: Case) -> GpuDemand:
     job = case.job
     counted = list(
         _gpus_declared_by_groups(case) if job.wanted is None and not job.pods else _gpus_of_wanted_pods(case)
@@ -94,7 +96,7 @@ def _gpus_declared_by_groups(case: Case) -> Iterator[PodCountAndGpus]:
     for group in case.job.groups:
         spec = case.manifests_at([group.manifest])[group.manifest]["spec"]
         if not spec.get("podSets"):
-            yield 1, gpu_counts_for(case.state).of_summed_requests(parse_amounts(spec.get("requests") or {}))
+            yield 1, gpu_counter_for(case.state).of_summed_requests(parse_amounts(spec.get("requests") or {}))
         elif not unplannable_group_reason(case.cluster, case.state, group):
             for pods in spec["podSets"]:
                 yield gpus_of_template(

@@ -36,7 +36,7 @@ from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.gaps import describe_gaps_at
 from ganger.why.case.case import Case
 from ganger.why.checks.registry import checks_of
-from ganger.why.explaining.members_that_differ import cause_of_difference
+from ganger.why.explaining.members_that_differ import cause_of_member_mismatch
 from ganger.why.trial.admitted_gangs import planned_size_and_priority
 from ganger.worker.cluster import Cluster
 
@@ -74,7 +74,7 @@ def observed_queue(cluster: Cluster, state: State, now: int) -> QueueListing:
     listing = replace(list_queue(state, now), not_watched=describe_gaps_at(cluster.log, now) or UNSET)
     rows = list(listing.waiters)
     if not cluster.log.is_fork():
-        rows = [_with_observed_lane(state, row) for row in rows]
+        rows = [_with_observed_queue_state(state, row) for row in rows]
     rows = [_with_mismatch_reason(state, row) for row in rows]
     rows += (_gated_gang_row(cluster, state, gang, now) for gang in gated_gangs(cluster, state))
     places = {lane: count(1) for lane in _LANES}
@@ -89,8 +89,7 @@ def observed_queue(cluster: Cluster, state: State, now: int) -> QueueListing:
     return replace(listing, waiters=tuple(replace(row, place=next(places[row.lane])) for row in rows))
 
 
-def _with_observed_lane(state: State, waiter: QueuedEntity) -> QueuedEntity:
-    """`waiter` in the queue state that the objects of the cluster show."""
+def _with_observed_queue_state(state: State, waiter: QueuedEntity) -> QueuedEntity:
     entity = state.queue.entities[waiter.entity]
     if entity.gate is not None:
         return waiter
@@ -116,7 +115,7 @@ def _with_mismatch_reason(state: State, waiter: QueuedEntity) -> QueuedEntity:
     if waiter.lane != Lane.UNSCHEDULABLE:
         return waiter
     entity = state.queue.entities[waiter.entity]
-    cause = None if entity.is_pod else cause_of_difference(state, entity)
+    cause = None if entity.is_pod else cause_of_member_mismatch(state, entity)
     if cause is None:
         return waiter
     return replace(

@@ -24,9 +24,9 @@ from ganger.domain.workloads.undeclared_kinds import job_kinds_in
 from ganger.history.gaps import describe_gaps_at
 from ganger.history.lookup.jobs import all_jobs
 from ganger.history.times.moments import Moment
-from ganger.why.answer.outlook import with_outlook
+from ganger.why.answer.outlook import with_outlook_in_headline
 from ganger.why.case.case import Case
-from ganger.why.checks.outlook import outlook_of
+from ganger.why.checks.outlook import classify_waiting_or_stuck
 from ganger.why.checks.started import has_started, is_obviously_running, job_pod_counts
 from ganger.why.waiting.many_jobs import ManyJobs, gpu_demand_of, wait_start_of
 from ganger.why.waiting.overview_items import UnstartedJob, UnstartedJobs
@@ -49,7 +49,7 @@ class CheckTimeLimit:
         return now < self._ends
 
 
-def overview_at(
+def unstarted_jobs_overview(
     cluster: Cluster,
     moment: Moment | None,
     namespace: str | None,
@@ -58,7 +58,7 @@ def overview_at(
     *,
     within_s: float | None = None,
 ) -> UnstartedJobs:
-    """`unstarted_jobs` at a `moment`, or now. Raises Expired if the log does not reach it.
+    """List the jobs that have not started at `moment`, or now. Raises Expired if the log lacks it.
 
     The oldest jobs are checked first, and no further job after `within_s` seconds of checking.
     """
@@ -138,7 +138,7 @@ def _build_unstarted_job(case: Case, findings: list[Finding], sees: Callable[[st
     else:
         about, uid = case.ref, case.job.parts[0].uid
     since, demand = wait_start_of(case, findings[0]), gpu_demand_of(case)
-    findings = with_outlook(case, findings)
+    findings = with_outlook_in_headline(case, findings)
     return UnstartedJob(
         gpus=ceil_to_cards(demand.gpus),
         exact_gpus=to_card_count(demand.gpus),
@@ -147,7 +147,7 @@ def _build_unstarted_job(case: Case, findings: list[Finding], sees: Callable[[st
         job=job_pod_counts(case),
         started=has_started(case, findings),
         findings=tuple(render_finding(each, audience) for each in findings),
-        outlook=outlook_of(case, findings),
+        outlook=classify_waiting_or_stuck(case, findings),
         object=ObjectRef(kind=about.kind, namespace=about.namespace, name=about.name, uid=uid),
     )
 

@@ -27,16 +27,16 @@ def queue_listing_of(cluster: Cluster, state: State, now: int, *, wide: bool = F
         )
 
         listing = observed_queue(cluster, state, now)
-    return with_contention(state, listing) if wide else listing
+    return with_blockers_and_overtakers(state, listing) if wide else listing
 
 
-def with_contention(state: State, listing: QueueListing) -> QueueListing:
-    """`listing` with `held_by` and `overtaken_by`, from the Pods that exist in `state`."""
+def with_blockers_and_overtakers(state: State, listing: QueueListing) -> QueueListing:
+    """Add to each row who uses what it lacks (`held_by`), and which later jobs started (`overtaken_by`)."""
     first, rest = listing.waiters[:MAX_WIDE_ENTITIES], listing.waiters[MAX_WIDE_ENTITIES:]
-    return replace(listing, waiters=(*(_waiter_with_contention(state, each) for each in first), *rest))
+    return replace(listing, waiters=(*(_row_with_blocking_jobs(state, each) for each in first), *rest))
 
 
-def _waiter_with_contention(state: State, waiter: QueuedEntity) -> QueuedEntity:
+def _row_with_blocking_jobs(state: State, waiter: QueuedEntity) -> QueuedEntity:
     entity = state.queue.entities.get(waiter.entity)
     contention = None if entity is None else find_contested_resource(state, entity)
     if contention is None:

@@ -14,7 +14,7 @@ from ganger.domain.volumes.objects import VOLUME_KIND_NAMES
 from ganger.tables.printer_columns import build_table
 from ganger.tables.table_facts import TableFacts
 from ganger.testing.memory_cluster import MemoryCluster
-from ganger.why.disagreements.plain_manifests import volume_manifests
+from ganger.why.disagreements.minimal_manifests import volume_manifests
 from support.objects.build import Manifest, group
 from support.objects.claim_kinds import example, examples
 from support.running.observed import added, observed

@@ -28,13 +28,13 @@ from ganger.why.case.case import Case
 from ganger.why.case.job_gpus import gpus_per_pod
 from ganger.why.checks.started import (
     failing_containers,
-    life_stage_of_pods,
-    runs_elsewhere,
+    job_state_from_pods,
     runs_on_lost_node,
+    runs_under_other_controller,
 )
 from ganger.why.question import why_job
 from ganger.why.waiting.many_jobs import gpu_demand_of
-from ganger.why.waiting.overview import overview_at
+from ganger.why.waiting.overview import unstarted_jobs_overview
 from ganger.why.waiting.overview_items import UnstartedJob
 from ganger.worker.cluster import Cluster
 
@@ -53,7 +53,7 @@ class Job(NamedTuple):
 
 def jobs_of(cluster: Cluster) -> list[Job]:
     state, now = copy_state(cluster.state), cluster.clock.now()
-    listed = {each.job.subject: each for each in overview_at(cluster, None, None).items}
+    listed = {each.job.subject: each for each in unstarted_jobs_overview(cluster, None, None).items}
     groups = sorted(
         build_report(build_projection(cluster), by="job").groups, key=lambda each: str(each.created)
     )
@@ -142,7 +142,7 @@ def _allowed_report_stages(job: Job) -> set[str]:
     case, view = job.case, job.case.job
     facts = view.parts[0].facts if view.parts else None
     codes = {each.code for each in job.listed.findings} if job.listed else set()
-    stage = JobState.RUNNING if runs_elsewhere(case) else life_stage_of_pods(case)
+    stage = JobState.RUNNING if runs_under_other_controller(case) else job_state_from_pods(case)
     if facts and facts.has_ended:  # its run lasts while it has Pods on nodes
         stages = set(JobState) if view.bound else {JobState.ENDED}
     elif not (facts or view.bound or view.pending) and (

@@ -5,7 +5,7 @@ from functools import partial
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.why.case.case import Case
-from ganger.why.counterfactuals.goal import goal_for
+from ganger.why.counterfactuals.goal import start_goal_for
 from ganger.why.remedies.job_search import other_job_of, search_changes_on
 from ganger.why.trial.editing import apply_edit
 from ganger.why.trial.trial import MAX_TRIAL_US, Trial
@@ -17,7 +17,7 @@ from ganger.worker.cycle_worker import Worker
 
 def starts_after(cluster: Cluster, clock: VirtualClock, kind: str, key: str, proved: Remedy) -> bool:
     """Whether the object starts once a user has made the change."""
-    goal = goal_for(cluster.state, kind, key)
+    goal = start_goal_for(cluster.state, kind, key)
     (made,) = cluster.execute_requests(
         [Request(lambda batch: [apply_edit(batch, edit) for edit in proved.edits])]
     )

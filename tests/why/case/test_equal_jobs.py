@@ -13,7 +13,7 @@ from ganger.domain.quota.cycles import QuotaCycles
 from ganger.domain.quota.tree import QuotaTree
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
-from ganger.why.checks.scheduling.no_room import NoRoom
+from ganger.why.checks.scheduling.no_room import PodsDoNotFitCheck
 from ganger.why.question import why_job
 from ganger.why.waiting import overview
 from ganger.why.waiting.overview import unstarted_jobs
@@ -49,16 +49,18 @@ def test_job_list_has_the_same_findings_as_why_for_each_job(cluster):
 
 
 def test_job_list_checks_equal_jobs_once_and_copies_the_state_once(cluster, monkeypatch):
-    calls, copy, run = [], State.fork, NoRoom.run
+    calls, copy, run = [], State.fork, PodsDoNotFitCheck.run
     monkeypatch.setattr(State, "fork", lambda state: calls.append("copy") or copy(state))
-    monkeypatch.setattr(NoRoom, "run", lambda check, case: calls.append("check") or run(check, case))
+    monkeypatch.setattr(
+        PodsDoNotFitCheck, "run", lambda check, case: calls.append("check") or run(check, case)
+    )
     unstarted_jobs(cluster, cluster.state, cluster.state.at, None)
     assert (calls.count("copy"), calls.count("check")) == (1, 3)
 
 
 def test_jobs_that_are_not_checked_in_time_are_counted(cluster, monkeypatch):
     monkeypatch.setattr(overview, "time", SimpleNamespace(monotonic=count(1).__next__))
-    jobs = overview.overview_at(cluster, None, None, within_s=4)
+    jobs = overview.unstarted_jobs_overview(cluster, None, None, within_s=4)
     assert (len(jobs.items), jobs.unchecked, jobs.is_complete) == (4, 5, False)
     assert jobs.lacks[0].startswith("5 jobs that may wait were not checked in time, and are not listed")
 

@@ -17,7 +17,7 @@ from ganger.domain.workloads.validation.batch_rules import cron_time_zone_faults
 from ganger.domain.workloads.validation.manifest_faults import manifest_faults
 from ganger.whatif.apply_manifests import validate_update
 from ganger.whatif.manifest_checks import validate_submitted_manifest
-from ganger.why.trial.editing import read_kind_for
+from ganger.why.trial.editing import read_only_kind_of_manifest
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.api_servers.shared_planes import shared_api_server
 from support.objects import submitted_manifests as submitted
@@ -358,7 +358,7 @@ def test_whatif_refuses_the_edits_that_the_server_refuses(server):
     for number, (kind, before, changes, field) in enumerate(submitted.EDITS):
         old, new = (submitted.manifest(kind, each, f"edit-{number}") for each in (before, before | changes))
         stored = server.client.post(_path_of(old), json=old).json()
-        path, declared = f"{_path_of(old)}/edit-{number}", read_kind_for(old)
+        path, declared = f"{_path_of(old)}/edit-{number}", read_only_kind_of_manifest(old)
         headers = {"Content-Type": "application/strategic-merge-patch+json"}
         answer = server.client.patch(f"{path}?dryRun=All", json=_merge_patch(old, new), headers=headers)
         assert answer.is_success == (field is None), (kind, changes, answer.text)

@@ -11,7 +11,7 @@ from ganger.domain.findings.phrase import Audience
 from ganger.history.lookup.jobs import all_jobs
 from ganger.replay.exporting.redact import redact_log
 from ganger.store.files.importing import import_log
-from ganger.why.answer.headline import quotes_with_opinions, unquoted_warnings
+from ganger.why.answer.headline import agreement_text_by_quote, unquoted_warnings
 from ganger.why.checks.runner import findings_of
 from ganger.why.question import why_job
 from ganger.worker.cluster import Cluster
@@ -126,7 +126,7 @@ def test_redacted_log_hides_names_but_gives_the_same_cause(name, code, words):
 
 
 def test_scheduler_message_older_than_the_bind_request_is_not_quoted():
-    assert not quotes_with_opinions(answer(saved("binder-down"), TRAIN))
+    assert not agreement_text_by_quote(answer(saved("binder-down"), TRAIN))
 
 
 def test_evict_event_is_not_repeated_among_the_extra_warnings():

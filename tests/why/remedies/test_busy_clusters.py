@@ -17,7 +17,7 @@ from ganger.testing.manifests import configuration
 from ganger.why.case.case import Case
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.counterfactuals.search_context import as_user_manifest
-from ganger.why.question import findings_with_advice, why, why_job
+from ganger.why.question import findings_with_remedies, why, why_job
 from ganger.worker.batch import Request
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -59,7 +59,7 @@ def test_add_nodes_remedy_starts_job_or_a_rival_when_ganger_schedules(number, po
         case = Case(live.cluster, copy_state(live.cluster.state), live.clock.now(), ref)
         (nodes,) = (
             each
-            for each in findings_with_advice(case, SearchBudget(2000)).remedies
+            for each in findings_with_remedies(case, SearchBudget(2000)).remedies
             if each.kind == "addNodes"
         )
         has_started = starts_after(live.cluster, live.clock, ref.kind, ref.key, nodes)

@@ -16,8 +16,8 @@ from ganger.whatif.remedy_simulation import RemedySimulator
 from ganger.why.case.case import Case
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.counterfactuals.would_help import HelpfulChanges
-from ganger.why.help_cache import HelpCache, HelpQuestion, change_names
-from ganger.why.question import findings_with_advice
+from ganger.why.help_cache import HelpCache, HelpQuestion, url_names_of_changes
+from ganger.why.question import findings_with_remedies
 from support.objects.build import Manifest, composite, group, node, pod
 from support.objects.strategies import priority_class
 from support.objects.trees import group_with_pods, topology_constraint
@@ -431,7 +431,7 @@ def test_expected_remedies_are_offered_and_each_starts_the_job(
     help_ = offered(live, subject)
     said = texts(help_)
     assert [text for text in said if text in expected] == expected, said
-    assert not help_.cut_off
+    assert not help_.is_incomplete
     assert live.position == before
     kind, _, key = subject.partition("/")
     for proved in help_.changes:
@@ -451,9 +451,13 @@ def test_trial_of_each_proved_remedy_starts_job_now_and_in_the_past(
     if past:
         live.wait(60).apply(priority_class("later", 7))
     kept = HelpCache(live.cluster)
-    changes = [each for each in kept.why(question, lambda: False).explanation.would_help if each.proved]
+    changes = [
+        each
+        for each in kept.explain_with_remedies(question, lambda: False).explanation.would_help
+        if each.proved
+    ]
     assert changes
-    for change, name in zip(changes, change_names(changes), strict=True):
+    for change, name in zip(changes, url_names_of_changes(changes), strict=True):
         tried = RemedySimulator(kept).simulate_remedy(question, name, lambda: False)
         assert (tried.change, tried.complete, tried.start_without) == (change, True, None)
         assert tried.start_with is not None, change.change
@@ -515,7 +519,7 @@ def test_cut_off_search_returns_prefix_of_full_remedy_list(store: Store, decisio
     live = a_cluster(store, in_batches([node("n1", gpu=8), group("trainer", 3), *gang(3, gpu=8)]))
     whole = offered(live, GANG)
     part = offered(live, GANG, SearchBudget(decisions))
-    assert part.cut_off
+    assert part.is_incomplete
     assert len(part.changes) < len(whole.changes)
     assert texts(part) == texts(whole)[: len(part.changes)]
 
@@ -577,7 +581,7 @@ def test_every_proved_remedy_without_rivals_starts_gang_in_random_cluster(
     make = in_batches(*batches)
     live = a_cluster(store, make)
     case = Case(live.cluster, copy_state(live.cluster.state), live.clock.now(), Ref.parse(GANG))
-    remedies = findings_with_advice(case, SearchBudget(None)).remedies
+    remedies = findings_with_remedies(case, SearchBudget(None)).remedies
     changes = [each for each in remedies if each.proved and each.edits and not each.rivals]
     event(f"{len(changes)} changes")
     for proved in changes:

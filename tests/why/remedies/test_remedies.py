@@ -11,9 +11,9 @@ from ganger.domain.findings.harm import SHRINKING_KINDS, ranked_remedies
 from ganger.domain.findings.phrase import Audience
 from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.whatif import whatif
-from ganger.why.answer.shown_remedies import helpful_changes
+from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.case.edit_commands import kubectl_commands_for
-from ganger.why.case.planned_pods import planned_job
+from ganger.why.case.planned_pods import plan_job_with_all_pods
 from ganger.why.checks.runner import findings_of
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.remedies.proving import with_remedies
@@ -45,25 +45,28 @@ def quota(gpus):
 
 def helps(case, budget=None, sees=lambda subject: True):
     found = with_remedies(case, findings_of(case), budget or SearchBudget())
-    return {each.change: each for each in helpful_changes(found.remedies, Audience("team", sees))}
+    return {each.change: each for each in render_remedies(found.remedies, Audience("team", sees))}
 
 
 def test_plan_groups_pending_and_uncreated_pods_of_job_into_one_gang(tmp_path):
     with case_of(tmp_path, node("a"), job(ONE_GPU, 4), pod_of("train", 0, "a"), pod_of("train", 1)) as case:
-        before, plan = case.state.position, planned_job(case)
+        before, plan = case.state.position, plan_job_with_all_pods(case)
         assert (len(plan.pods), len(plan.roles), plan.trial.state.groups[plan.gang].min_count) == (3, 2, 3)
         assert (case.state.position, len(case.state.pods)) == (before, 2)
 
 
 def test_planned_pods_fit_tainted_node_with_tolerations_from_queue(tmp_path):
     with case_of(tmp_path, node("a", 2, taints=[TAINT]), job(ONE_GPU)) as case:
-        plans = planned_job(case), planned_job(case, {ALL_ROLES: QueueAdditions({}, [TAINT])})
+        plans = (
+            plan_job_with_all_pods(case),
+            plan_job_with_all_pods(case, {ALL_ROLES: QueueAdditions({}, [TAINT])}),
+        )
         assert [each.trial.decide(each.entity).binds_all_tried_pods for each in plans] == [False, True]
 
 
 def test_job_with_more_than_20000_pods_is_not_planned(tmp_path):
     with case_of(tmp_path, node("a"), job(ONE_GPU, 10**9)) as case:
-        assert "more than 20,000 Pods" in planned_job(case).reason
+        assert "more than 20,000 Pods" in plan_job_with_all_pods(case).reason
 
 
 def test_trial_edit_drops_pending_pods_of_job_and_deletion_drops_all(tmp_path):
@@ -200,7 +203,7 @@ def test_no_remedy_is_proved_for_statefulset_claim_without_storage_class(tmp_pat
     pod = owned(pod_of("train", 0), top, spec={**ONE_GPU, "volumes": volumes})
     claim = thing("PersistentVolumeClaim", "d-train-0", spec=asked)
     with case_of(tmp_path, node("a", 2), top, pod, claim, kind="StatefulSet") as case:
-        assert planned_job(case).left_out == ("its volume d has no known StorageClass",)
+        assert plan_job_with_all_pods(case).left_out == ("its volume d has no known StorageClass",)
         assert not any(each.proved for each in helps(case).values())
 
 
@@ -271,8 +274,8 @@ def test_remedy_reports_pods_and_gpus_that_other_jobs_lose(tmp_path):
     with case_of(tmp_path, node("a"), job(ONE_GPU, 1), pod_of("train", 0), *others) as case:
         deletion = Remedy(kind="delete", phrase=(), edits=(DeleteObject("Pod", "other/rival-0"),))
         remedies = [with_side_effects(case, deletion)]
-        (shown,) = helpful_changes(remedies, Audience("team"))
-        (hidden,) = helpful_changes(remedies, Audience("team", lambda subject: "/other/" not in subject))
+        (shown,) = render_remedies(remedies, Audience("team"))
+        (hidden,) = render_remedies(remedies, Audience("team", lambda subject: "/other/" not in subject))
     assert [(each.subject, each.pods, each.gpus) for each in shown.loses] == [("Job/other/rival", 1, 1)]
     assert shown.others == "stops 1 Pod with 1 GPU"
     assert (hidden.loses, hidden.gains, hidden.others) == ((), (), "stops 1 Pod")

@@ -12,9 +12,9 @@ from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from ganger.why.counterfactuals.cordons import remove_cordon
 from ganger.why.counterfactuals.deletions import search_job_deletions
-from ganger.why.counterfactuals.goal import goal_for
+from ganger.why.counterfactuals.goal import start_goal_for
 from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.counterfactuals.trials import minimal_subset, smallest_sufficient
+from ganger.why.counterfactuals.trials import minimal_subset, smallest_sufficient_number
 from ganger.why.trial.trial import Trial
 from support.objects.build import group, node, pod
 from support.questions.remedies import changes_on
@@ -46,14 +46,14 @@ def trial_after(store, *batches):
 
 def offered(trial, **options):
     found = changes_on(trial, *WANTED, SearchBudget(), **options)
-    assert not found.cut_off
+    assert not found.is_incomplete
     return {each.kind: each for each in found.changes}
 
 
 def helps(trial, edits):
     changed = trial.fork()
     changed.edit(edits)
-    return changed.run(goal_for(trial.state, *WANTED), SearchBudget()) is not None
+    return changed.run(start_goal_for(trial.state, *WANTED), SearchBudget()) is not None
 
 
 def fewest_that_help(trial, edits):
@@ -108,7 +108,7 @@ def test_offered_remedies_are_complete_and_minimal_by_brute_force(store, uses, r
 
 @given(st.integers(0, 20), st.integers(1, 24), st.integers(0, 24))
 def test_smallest_sufficient_number_is_found_from_any_initial_guess(most, needed, guess):
-    assert smallest_sufficient(most, lambda number: number >= needed, guess) == (
+    assert smallest_sufficient_number(most, lambda number: number >= needed, guess) == (
         needed if needed <= most else None
     )
 

@@ -61,7 +61,9 @@ def test_no_remedy_is_blamed_for_victims_of_another_preemptor(tmp_path):
     objects = in_pool("a"), in_pool("b"), *busy, waiting("other", "a", 100), waiting("own", "b", 10)
     with observed(tmp_path, added(*objects), listed=True) as cluster:
         trial = Trial(cluster, cluster.state, cluster.state.at)
-        trial = trial.assume(cluster.state.observed.scheduler_change_events(("ganger",), evicts_others=False))
+        trial = trial.apply_events(
+            cluster.state.observed.scheduler_change_events(("ganger",), evicts_others=False)
+        )
         changes = changes_on(trial, "Pod", "default/own", SearchBudget(200)).changes
     evicts = {each.kind: each.evicts for each in changes}
     assert evicts["delete"] == ()

@@ -108,7 +108,7 @@ def test_history_route_of_deleted_job_includes_all_its_pods(tmp_path, unread):
 
 def test_job_history_excludes_unrelated_pod_with_similar_name(excerpt):
     assert excerpt.subjects == ["Job/team-ba/tune", "Pod/team-ba/tune-0", "Pod/team-ba/tune-1"]
-    assert [each.summary for each in excerpt.entries()][:2] == [
+    assert [each.summary for each in excerpt.history_entries()][:2] == [
         "Job tune wants 2 Pods, suspended",
         "Job tune resumed",
     ]

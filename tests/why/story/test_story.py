@@ -143,7 +143,7 @@ def test_story_of_composite_includes_its_child_groups_and_pods(world):
         "3 Pods were created (in 2 rounds over 1m); waited 1m: it has too few Pods",
         "3 Pods were bound to n",
     ]
-    events = Excerpt(world.cluster, Ref.parse("CompositePodGroup/default/top")).entries()
+    events = Excerpt(world.cluster, Ref.parse("CompositePodGroup/default/top")).history_entries()
     assert [each.summary for each in events][-1] == "attempt 1: Scheduled, 3 placed"
 
 

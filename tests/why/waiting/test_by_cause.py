@@ -12,7 +12,7 @@ from ganger.why.story.excerpt import Excerpt, ExcerptBound
 from ganger.why.story.story import build_story_page
 from ganger.why.waiting import many_jobs
 from ganger.why.waiting.by_cause import JobsByCause
-from ganger.why.waiting.overview import overview_at
+from ganger.why.waiting.overview import unstarted_jobs_overview
 from support.objects.build import group, node, pod
 from support.objects.job_objects import NODE, TEMPLATE, batch_job, condition, new_job
 from support.objects.job_objects import pod as pod_of
@@ -33,7 +33,7 @@ HISTORIES = {
 
 
 def _listed(cluster):
-    return {each.job.name: each.code for each in overview_at(cluster, None, None).items}
+    return {each.job.name: each.code for each in unstarted_jobs_overview(cluster, None, None).items}
 
 
 def _codes(by_cause):
@@ -190,10 +190,10 @@ def test_under_ganger_schedule_the_jobs_of_other_schedulers_have_their_causes(wo
     cluster = world.live.cluster
     cluster.append_observed(list(cluster.state.observed.scheduler_change_events(("ganger",))))
     world.after(node("n", gpu=8), refused(pod("huge", gpu=16), "0/1 nodes are available"))
-    (job,), (listed,) = world.jobs.values(), overview_at(cluster, None, None).items
+    (job,), (listed,) = world.jobs.values(), unstarted_jobs_overview(cluster, None, None).items
     assert (job.code, job.outlook) == ("scheduling.resources", "stuck")
     assert listed.findings[0].text == why(cluster, POD, "default/huge").findings[0].text
     story = build_story_page(
-        Excerpt(cluster, job.ref, ExcerptBound.of(None, None), ExcerptBound.of(None, None))
+        Excerpt(cluster, job.ref, ExcerptBound.from_text(None, None), ExcerptBound.from_text(None, None))
     )
     assert [each.findings[0].code for each in story.items if each.findings] == [job.code]

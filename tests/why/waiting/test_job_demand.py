@@ -9,9 +9,9 @@ import pytest
 from ganger.cli.text.overview import render_overview
 from ganger.domain.gpus.cards import CARD
 from ganger.domain.state.state import State
-from ganger.why.case.job_gpus import gpu_counts_for
+from ganger.why.case.job_gpus import gpu_counter_for
 from ganger.why.waiting.by_cause import JobsByCause
-from ganger.why.waiting.overview import overview_at
+from ganger.why.waiting.overview import unstarted_jobs_overview
 from support.objects.mixed_gpus import WAYS, job_with, node_objects
 from support.questions.asking import answer
 from support.running.observed import added, observed
@@ -29,7 +29,7 @@ def test_gpu_demand_counts_both_existing_and_missing_pods(way, phases, tmp_path)
 
 def test_json_has_rounded_and_exact_gpus_and_text_only_exact(tmp_path):
     with observed(tmp_path, added(*node_objects("mig"), *job_with("mig", "a", 1)), listed=True) as cluster:
-        jobs = overview_at(cluster, None, None)
+        jobs = unstarted_jobs_overview(cluster, None, None)
     (job,) = msgspec.to_builtins(jobs)["items"]
     assert (job["gpus"], job["exactGpus"]) == (1, 0.142857)
     assert " 0.14 " in render_overview(jobs).plain
@@ -39,7 +39,7 @@ def test_overview_names_resource_whose_gpu_share_is_unknown(tmp_path):
     with observed(
         tmp_path, added(*node_objects("whole"), *job_with("memory", "a", 1)), listed=True
     ) as cluster:
-        jobs = overview_at(cluster, None, None)
+        jobs = unstarted_jobs_overview(cluster, None, None)
     assert jobs.items[0].unknown_shares == ("gpu-memory",)
     assert "what share of a card is behind gpu-memory" in render_overview(jobs).plain
 
@@ -55,7 +55,7 @@ def test_remedy_reports_fractional_gpus_of_pod_it_stops():
 
 def test_cached_gpu_counts_do_not_keep_state_alive():
     state = State()
-    assert gpu_counts_for(state) is gpu_counts_for(state)
+    assert gpu_counter_for(state) is gpu_counter_for(state)
     gone = weakref.ref(state)
     del state
     gc.collect()

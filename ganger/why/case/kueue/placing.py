@@ -31,7 +31,7 @@ def flavors_by_pod_set(queued: QueuedWorkload) -> dict[str, list[str]]:
 
 
 def node_restricting_flavors(queued: QueuedWorkload) -> list[str]:
-    """Return the Workload's flavors that not all nodes have."""
+    """Return the Workload's flavors whose node labels exclude some nodes."""
     every = len(list(queued.case.state.nodes.names()))
     names = sorted({name for each in flavors_by_pod_set(queued).values() for name in each})
     return [name for name in names if len(queued.queues.nodes_of_flavor(name)) < every]
@@ -42,7 +42,7 @@ def admission_affects_placement(queued: QueuedWorkload) -> bool:
     is_partial = any(
         queued.admission.counts.get(each.name, each.count) < each.count for each in queued.workload.pod_sets
     )
-    tolerates = any(each.tolerations for each in flavor_placings_of(queued).values())
+    tolerates = any(each.tolerations for each in flavor_additions_by_pod_set(queued).values())
     return bool(is_partial or tolerates or queued.admission.victims or node_restricting_flavors(queued))
 
 
@@ -51,27 +51,29 @@ def _best_candidate_flavor(queued: QueuedWorkload, pod_set: str, group: Resource
         each for each in queued.admission.grades if each.pod_set == pod_set and each.flavor in group.flavors
     )
 
-    def distance(each: FlavorGrade) -> tuple[bool, ...]:
+    def flavor_sort_key(each: FlavorGrade) -> tuple[bool, ...]:
         """Return a sort key. Of the flavors that a job must wait for, it gets the first once all are free."""
         is_given = each.chosen and (each.grade >= FitGrade.PREEMPTS or not each.fits_if_quota_is_unused)
         return not each.fits_if_quota_is_unused, not is_given, each.out is not None
 
-    best = min(tried, key=distance, default=None)
+    best = min(tried, key=flavor_sort_key, default=None)
     return group.flavors[0] if best is None else best.flavor
 
 
-def flavor_placings_of(queued: QueuedWorkload) -> dict[str, QueueAdditions]:
+def flavor_additions_by_pod_set(queued: QueuedWorkload) -> dict[str, QueueAdditions]:
     """Return the flavors' selectors and tolerations by pod set name and index; one entry if all are equal."""
     flavors = flavors_by_pod_set(queued)
     placings = {}
     for index, pods in enumerate(queued.workload.pod_sets):
-        placings[pods.name] = placings[str(index)] = _placing_for_flavors(queued, flavors.get(pods.name, ()))
+        placings[pods.name] = placings[str(index)] = _flavor_labels_and_tolerations(
+            queued, flavors.get(pods.name, ())
+        )
     if len({tuple(each) for each in flavors.values()}) == 1 and placings:
         return {ALL_ROLES: placings["0"]}
     return placings
 
 
-def _placing_for_flavors(queued: QueuedWorkload, flavors: Sequence[str]) -> QueueAdditions:
+def _flavor_labels_and_tolerations(queued: QueuedWorkload, flavors: Sequence[str]) -> QueueAdditions:
     specs = [
         (find_manifest(queued.case.state, RESOURCE_FLAVOR, name) or {}).get("spec") or {} for name in flavors
     ]
@@ -81,8 +83,8 @@ def _placing_for_flavors(queued: QueuedWorkload, flavors: Sequence[str]) -> Queu
     )
 
 
-def shape_in_flavors(pods: KueuePodSet, flavors: Sequence[ResourceFlavor]) -> PodShape:
-    """Return the shape that a Pod of `pods` has once Kueue has given it `flavors`."""
+def pod_shape_with_flavors(pods: KueuePodSet, flavors: Sequence[ResourceFlavor]) -> PodShape:
+    """Return the requests, tolerations and selectors of a Pod of `pods` after Kueue assigns `flavors`."""
     labels = {label: value for each in flavors for label, value in each.node_labels.items()}
     requests = (
         (name, to_int64_or_text(each))
@@ -106,9 +108,9 @@ def case_after_admission(queued: QueuedWorkload) -> Case:
     smaller = fewer_pods_remedy(case, by=spared) if spared else None
     if smaller is None and not admission.victims:
         return case
-    trial = case.trial().assume(_victim_deletion_events(queued))
+    trial = case.trial().apply_events(_victim_deletion_events(queued))
     trial.edit(smaller.edits if smaller else ())
-    return case.on_trial(trial)
+    return case.in_trial_state(trial)
 
 
 def _victim_deletion_events(queued: QueuedWorkload) -> Iterator[PodDeleted]:

@@ -27,7 +27,7 @@ from ganger.domain.workloads.queues.kueue.topology import TopologyRoom
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD, WORKLOAD_PRIORITY_CLASS
 from ganger.domain.workloads.read_kinds.objects import find_manifest
 from ganger.why.case.case import SCHEDULED_KINDS, Case
-from ganger.why.case.kueue.stored import condition_of, is_finished_or_remote, stored_workload
+from ganger.why.case.kueue.stored import condition_of, is_finished_or_remote, stored_workload_manifest
 
 _RETRY_US: Final = 11 * SECOND
 """Kueue requeues Workloads after 1 s, or 10 s with a feature gate. Source: 0.19, requeueBatchPeriod."""
@@ -44,22 +44,21 @@ class KueueSnapshot:
         self._pods: dict[str, tuple[Pod, ...]] = {}
 
     @cached_property
-    def room(self) -> TopologyRoom:
+    def topology_room(self) -> TopologyRoom:
         return TopologyRoom(self._case.state)
 
     @cached_property
-    def tree(self) -> QuotaTree:
+    def quota_tree(self) -> QuotaTree:
         return QuotaTree(self.objects)
 
     @cached_property
-    def admissions(self) -> AdmissionPredictor:
-        return AdmissionPredictor(self.tree, self.room.fits)
+    def admission_predictor(self) -> AdmissionPredictor:
+        return AdmissionPredictor(self.quota_tree, self.topology_room.fits)
 
     def cohort_root_of(self, queue: ClusterQueue) -> QuotaNode:
-        return self.tree.path_to_root(queue.node)[-1]
+        return self.quota_tree.path_to_root(queue.node)[-1]
 
     def nodes_of_flavor(self, flavor: str) -> list[NodeFacts]:
-        """The nodes with the nodeLabels of `flavor`."""
         if flavor not in self._nodes:
             nodes, known = self._case.state.nodes, self.objects.flavors.get(flavor)
             labels = {} if known is None else known.node_labels
@@ -69,7 +68,7 @@ class KueueSnapshot:
 
     def quota_users(self, queue: ClusterQueue, pair: FlavorResource, limit: QuotaNode) -> list[KueueWorkload]:
         """Return Workloads with quota in `queue`, or in queues that borrow under `limit`; largest first."""
-        tree = self.tree
+        tree = self.quota_tree
         queues = tree.queues_under(limit)
         near = [each for each in queues if each == queue.node or tree.borrowed(each, pair)]
         found = [one for each in near for one in tree.workloads_with_quota(each, pair)]
@@ -78,7 +77,7 @@ class KueueSnapshot:
 
     @cached_property
     def last_quota_release_times(self) -> dict[QuotaNode, int]:
-        """By the root of each tree, when a Workload there last gave quota back, in microseconds."""
+        """Return by cohort root when a Workload there last released quota, in microseconds."""
         return {root: at for at, root in sorted(self._quota_releases())}
 
     def _quota_releases(self) -> Iterator[tuple[int, QuotaNode]]:
@@ -90,7 +89,7 @@ class KueueSnapshot:
                     yield parse_rfc3339(ended["lastTransitionTime"]), self.cohort_root_of(queue)
 
     def job_of(self, key: str) -> Ref:
-        """The job of a Workload, or else the Workload."""
+        """Return the job that owns the Workload `key`, or else the Workload itself."""
         if key not in self._jobs:
             case, group = self._case, self._group_of(key)
             ref = None if group is None else case.job_of(group)
@@ -116,7 +115,7 @@ class KueueSnapshot:
 
 @dataclass(frozen=True)
 class QueuedWorkload:
-    """`workload` among `queues`. It is the one that Kueue would make if the job has none yet."""
+    """A job's Kueue Workload with its predicted admission. It is synthesized if the job has none yet."""
 
     case: Case
     queues: KueueSnapshot
@@ -129,49 +128,49 @@ class QueuedWorkload:
         return self.queues.objects
 
     @property
-    def room(self) -> TopologyRoom:
-        return self.queues.room
+    def topology_room(self) -> TopologyRoom:
+        return self.queues.topology_room
 
     @property
-    def tree(self) -> QuotaTree:
-        return self.queues.tree
+    def quota_tree(self) -> QuotaTree:
+        return self.queues.quota_tree
 
     @cached_property
     def admission(self) -> Admission:
-        found = self.queues.admissions.predict(self.workload)
-        if not self.stops or (self.workload.reservation and found.outcome == "admitted"):
-            return found
-        stops = (*self.stops, *found.stops)
+        predicted = self.queues.admission_predictor.predict(self.workload)
+        if not self.stops or (self.workload.reservation and predicted.outcome == "admitted"):
+            return predicted
+        stops = (*self.stops, *predicted.stops)
         is_open = all(each.cannot_tell for each in stops)
         return Admission(
-            outcome="unknown" if is_open else "waits", cluster_queue=found.cluster_queue, stops=stops
+            outcome="unknown" if is_open else "waits", cluster_queue=predicted.cluster_queue, stops=stops
         )
 
     @cached_property
     def objects_with_workload(self) -> QuotaObjects:
-        """`objects` with `workload` in place of the stored Workload."""
+        """Return Kueue's objects with `workload` in place of the stored Workload."""
         return replace(self.objects, workloads={**self.objects.workloads, self.workload.key: self.workload})
 
     @cached_property
-    def settlement(self) -> Settlement:
-        """What Kueue would do now with all Workloads."""
-        return run_until_settled(self.objects_with_workload, self.room.fits)
+    def predicted_cycles(self) -> Settlement:
+        """Return the admissions and evictions that Kueue would make now, among all Workloads."""
+        return run_until_settled(self.objects_with_workload, self.topology_room.fits)
 
     @cached_property
-    def settlement_of_others(self) -> Settlement:
-        """What Kueue would do now if this Workload did not exist."""
+    def predicted_cycles_of_others(self) -> Settlement:
+        """Return the admissions and evictions that Kueue would make now without this Workload."""
         others = {key: each for key, each in self.objects.workloads.items() if key != self.workload.key}
-        return run_until_settled(replace(self.objects, workloads=others), self.room.fits)
+        return run_until_settled(replace(self.objects, workloads=others), self.topology_room.fits)
 
     def would_get_quota(self, **changed: Any) -> bool:
-        """Whether the Workload would get quota with these fields."""
-        if not self.wants_remedies:
+        """Return True if the Workload would get quota with the `changed` fields; False without a search."""
+        if not self.should_search_remedies:
             return False
-        found = self.queues.admissions.predict(replace(self.workload, **changed))
+        found = self.queues.admission_predictor.predict(replace(self.workload, **changed))
         return found.outcome in ("admitted", "preempts")
 
     @property
-    def wants_remedies(self) -> bool:
+    def should_search_remedies(self) -> bool:
         return self.case.level > 0 and self.case.shared is None
 
     @property
@@ -180,11 +179,11 @@ class QueuedWorkload:
 
     @property
     def manifest(self) -> dict[str, Any] | None:
-        return stored_workload(self.case)
+        return stored_workload_manifest(self.case)
 
     @property
     def top_level_part(self) -> JobPart | None:
-        """The object that its user edits, if that was read."""
+        """Return the job's object that its user edits; None if that was not read."""
         parts = self.case.job.parts
         return parts[0] if parts and parts[0].manifest is not None and parts[0].declared else None
 
@@ -203,19 +202,19 @@ class QueuedWorkload:
         if self.has_reservation:
             return bool(self.admission.checks) and self.condition("Admitted").get("status") != "True"
         original = self.case.original and self.case.original.cached(build_queued_workload)
-        return self.admission.outcome != "unknown" and not (original or self).is_disputed
+        return self.admission.outcome != "unknown" and not (original or self).kueue_contradicts_model
 
     @property
-    def is_disputed(self) -> bool:
+    def kueue_contradicts_model(self) -> bool:
         """Return True if the model grants quota that Kueue has refused. Then no change can be tested."""
-        found = self.admission
+        admission = self.admission
         if (
-            found.outcome not in ("admitted", "preempts")
+            admission.outcome not in ("admitted", "preempts")
             or self.kueue_message is None
             or self.workload.evicted
         ):
             return False
-        is_preempting = any(self.objects.workloads[each.workload].evicted for each in found.victims)
+        is_preempting = any(self.objects.workloads[each.workload].evicted for each in admission.victims)
         return not (is_preempting or self.awaits_retry)
 
     @cached_property
@@ -229,7 +228,7 @@ class QueuedWorkload:
 
     def usable_flavors(self, workload: KueueWorkload) -> set[str] | None:
         """Return the flavors whose quota can ever serve the waiting `workload`; None if that is not known."""
-        grades = self.queues.admissions.predict(workload).grades
+        grades = self.queues.admission_predictor.predict(workload).grades
         if not grades or any(each.min_count for each in workload.pod_sets):
             return None
         return {each.flavor for each in grades if each.fits_if_quota_is_unused}
@@ -264,7 +263,6 @@ class QueuedWorkload:
         )
 
     def admission_check_message(self, name: str) -> Quoted | None:
-        """The message of the controller of an admission check."""
         for each in ((self.manifest or {}).get("status") or {}).get("admissionChecks") or ():
             if self.exists_in_real_cluster and each.get("name") == name and each.get("message"):
                 at = self._transition_time(each)
@@ -285,7 +283,7 @@ class QueuedWorkload:
         return sorted(found, key=lambda each: each[1])
 
     @cached_property
-    def failed_grades(self) -> list[FlavorGrade]:
+    def failed_flavor_attempts(self) -> list[FlavorGrade]:
         """All flavors that were tried for the first pod set and resource group that gets none."""
         groups = self.queue.groups if self.queue else ()
         group_of = {flavor: index for index, each in enumerate(groups) for flavor in each.flavors}
@@ -329,23 +327,22 @@ class QueuedWorkload:
         return tuple(each.key for each in stored if each and each.reservation)
 
     @property
-    def victims(self) -> list[Ref]:
-        """The jobs that it would preempt."""
+    def victim_jobs(self) -> list[Ref]:
         return [self.job_of(each.workload) for each in self.admission.victims]
 
     def job_of(self, key: str) -> Ref:
         return self.queues.job_of(key)
 
     def describe_first_jobs(self, keys: Sequence[str]) -> Phrase:
-        """The jobs of the first few Workloads, and how many more there are. Only these are looked up."""
+        """Name the jobs of the first few Workloads, and count the rest. Only those are looked up."""
         return join_first_few((self.job_of(key),) if n < MAX_SHOWN else () for n, key in enumerate(keys))
 
 
 def build_queued_workload(case: Case) -> QueuedWorkload | None:
-    found = workload_of(case.state, case.job)
-    if found is None or found.workload.finished or is_finished_or_remote(case):
+    of_job = workload_of(case.state, case.job)
+    if of_job is None or of_job.workload.finished or is_finished_or_remote(case):
         return None
     facts = case.job.parts[0].facts if case.job.parts else None
     if facts is not None and facts.has_ended:
         return None
-    return QueuedWorkload(case, case.cached_for_all_jobs(KueueSnapshot), found.workload, found.stops)
+    return QueuedWorkload(case, case.cached_for_all_jobs(KueueSnapshot), of_job.workload, of_job.stops)

@@ -9,7 +9,7 @@ from ganger.domain.workloads.trimming.declaration import REPLACED_SLICE
 from ganger.why.case.case import Case
 
 
-def stored_workload(case: Case) -> dict[str, Any] | None:
+def stored_workload_manifest(case: Case) -> dict[str, Any] | None:
     return case.cached(_find_stored_workload)
 
 
@@ -27,7 +27,7 @@ def _find_stored_workload(case: Case) -> dict[str, Any] | None:
 
 
 def _is_pending_elastic_slice(workload: Mapping[str, Any]) -> bool:
-    """Whether it is the larger Workload of an elastic job, and waits for quota."""
+    """Return True for the larger Workload of an elastic job, if that waits for quota."""
     annotations = workload["metadata"].get("annotations") or {}
     return REPLACED_SLICE in annotations and not (workload.get("status") or {}).get("admission")
 
@@ -38,7 +38,7 @@ def condition_of(workload: Mapping[str, Any], name: str) -> dict[str, Any]:
 
 
 def is_workload_admitted(case: Case) -> bool:
-    return condition_of(stored_workload(case) or {}, "Admitted").get("status") == "True"
+    return condition_of(stored_workload_manifest(case) or {}, "Admitted").get("status") == "True"
 
 
 def has_finished(workload: Mapping[str, Any]) -> bool:
@@ -46,13 +46,13 @@ def has_finished(workload: Mapping[str, Any]) -> bool:
 
 
 def worker_cluster(workload: Mapping[str, Any]) -> str:
-    """The cluster to which MultiKueue has sent it; empty if its Pods run here."""
+    """Return the cluster to which MultiKueue has sent `workload`; empty if its Pods run here."""
     return str((workload.get("status") or {}).get("clusterName") or "")
 
 
 def is_finished_or_remote(case: Case) -> bool:
     """Return True if the job's Workload shows that this cluster will get no more Pods of it."""
-    workload = stored_workload(case)
+    workload = stored_workload_manifest(case)
     return (
         workload is not None
         and not case.job.pending

@@ -19,7 +19,7 @@ from ganger.why.checks.awaited.ending_jobs import job_will_end, job_will_run_lat
 from ganger.why.checks.awaited.stalled_jobs import (
     StalledJob,
     diagnose_stalled_job,
-    job_end_edits,
+    edits_simulating_job_end,
     should_examine_other_jobs,
 )
 from ganger.why.checks.common.free_room import FreeRoom
@@ -30,13 +30,13 @@ MAX_EXAMINED_JOBS: Final = 100
 _MAX_JOBS_DESCRIBED: Final = 2
 
 IsEnough: TypeAlias = Callable[[Collection[Ref]], bool]
-"""Whether the end of these jobs frees what the waiting job lacks."""
+"""A predicate: whether the end of the given jobs frees what the waiting job lacks."""
 
 
-def with_quota_user_analysis(
+def with_wait_for_quota_users(
     case: Case, finding: Finding, jobs: Sequence[Ref], is_enough: IsEnough
 ) -> Finding:
-    """Return `finding`, by which `jobs` use a quota, with the remedy to wait for some of them."""
+    """Add to a quota `finding` which of the quota's users `jobs` to wait for, are stalled or never end."""
     if not should_examine_other_jobs(case):
         return finding
     stalled = stalled_jobs_among(case, jobs)
@@ -48,7 +48,7 @@ def with_quota_user_analysis(
     if awaited := minimal_subset(ending_jobs, is_enough):
         finding = replace(finding, remedies=(wait_for_jobs_remedy(case, awaited), *finding.remedies))
     if stalled:
-        return with_stalled_jobs(finding, stalled, is_enough, can_wait=bool(awaited))
+        return with_stalled_job_remedies(finding, stalled, is_enough, can_wait=bool(awaited))
     if awaited or not is_enough(jobs):
         return finding
     lasting = [job for job in ends if not ends[job]]
@@ -65,25 +65,25 @@ def wait_for_jobs_remedy(case: Case, jobs: Sequence[Ref]) -> Remedy:
     return Remedy(
         kind=WAIT_FOR_JOBS,
         phrase=("wait for the end of ", *join_first_few((job,) for job in jobs)),
-        edits=job_end_edits(case, jobs),
+        edits=edits_simulating_job_end(case, jobs),
         subjects=tuple(job.subject for job in jobs),
     )
 
 
 def with_stalled_job_ahead(case: Case, finding: Finding, job: Ref) -> Finding:
-    """Return `finding`, by which the job waits behind `job`, with remedies if `job` is stalled."""
+    """Add remedies to `finding` if `job`, behind which this job waits, is stalled."""
     stalled = stalled_jobs_among(case, [job])
-    return with_stalled_jobs(finding, stalled, bool, can_wait=False) if stalled else finding
+    return with_stalled_job_remedies(finding, stalled, bool, can_wait=False) if stalled else finding
 
 
 def stalled_jobs_among(case: Case, jobs: Sequence[Ref]) -> dict[Ref, StalledJob]:
     return {job: found for job in jobs[:MAX_EXAMINED_JOBS] if (found := diagnose_stalled_job(case, job))}
 
 
-def with_stalled_jobs(
+def with_stalled_job_remedies(
     finding: Finding, stalled: dict[Ref, StalledJob], is_enough: IsEnough, *, can_wait: bool
 ) -> Finding:
-    """`finding` with the `stalled` jobs and their remedies. `can_wait`: the end of the others is enough."""
+    """Add clauses and remedies on the `stalled` jobs. `can_wait`: the end of the other jobs is enough."""
     enough = [stalled[job] for job in minimal_subset(list(stalled), is_enough)]
     relevant = enough or list(stalled.values())
     clauses = [each.clause for each in relevant[:_MAX_JOBS_DESCRIBED]]
@@ -112,7 +112,7 @@ def _stalled_job_remedies(stalled: Sequence[StalledJob]) -> Iterator[Remedy]:
 
 
 def with_stalled_node_users(case: Case, finding: Finding, pods: Sequence[Pod]) -> Finding:
-    """Return `finding`, by which `pods` lack a resource, with the stalled jobs that use this resource."""
+    """Add to `finding` the stalled jobs that use the resource which `pods` lack, with remedies."""
     is_awaited = finding.is_used_by_others and finding.needs_change
     if not (should_examine_other_jobs(case) and is_awaited and finding.resource and pods):
         return finding
@@ -125,7 +125,9 @@ def with_stalled_node_users(case: Case, finding: Finding, pods: Sequence[Pod]) -
 
     def job_fits(room: FreeRoom) -> bool:
         return (
-            room.count_in_best_domain(pods, topology_key) if topology_key else room.count_fitting_pods(pods)
+            room.count_fitting_in_best_domain(pods, topology_key)
+            if topology_key
+            else room.count_fitting_pods(pods)
         ) >= lacking
 
     def frees_enough_room(jobs: Collection[Ref]) -> bool:
@@ -139,7 +141,7 @@ def with_stalled_node_users(case: Case, finding: Finding, pods: Sequence[Pod]) -
     can_wait = job_fits(at_best)
     if not could_fit or (can_wait and not frees_enough_room(stalled)):
         return finding  # these jobs make no difference
-    return with_stalled_jobs(finding, stalled, frees_enough_room, can_wait=can_wait)
+    return with_stalled_job_remedies(finding, stalled, frees_enough_room, can_wait=can_wait)
 
 
 def _likely_stalled_jobs(case: Case, pods: Sequence[Pod], resource: str) -> list[Ref]:

@@ -20,7 +20,11 @@ from ganger.domain.workloads.jobs.registry import REPEATING_KINDS, readers_in
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.stalled_jobs import diagnose_stalled_job
-from ganger.why.checks.common.free_room import FreeRoom, is_non_indexed_batch_job, pods_end_one_by_one
+from ganger.why.checks.common.free_room import (
+    FreeRoom,
+    is_non_indexed_batch_job,
+    pods_make_room_for_successors,
+)
 from ganger.why.checks.common.pod_faults import needed_pod_count
 from ganger.why.counterfactuals.rivals import needs_only_resources, single_pods_demand
 from ganger.worker.object_views import record_of
@@ -57,12 +61,12 @@ class WaitOutcome(enum.Enum):
 
 def pod_will_end(case: Case, pod: Pod) -> bool:
     """Return True if `pod` ends some day: by the kind of its job, its restartPolicy or a deadline."""
-    by_kind = case.cached_for_all_jobs(_pod_ends_by_owner_kind).get(pod.key)
+    by_kind = case.cached_for_all_jobs(_will_end_by_pod_key).get(pod.key)
     ends = is_expected_to_end(pod) if by_kind is None else by_kind or pod.deletion is not None
     return ends or max_run_seconds(case.state, pod) is not None
 
 
-def _pod_ends_by_owner_kind(case: Case) -> dict[str, bool]:
+def _will_end_by_pod_key(case: Case) -> dict[str, bool]:
     """Return by Pod key whether it ends, if an owner's kind decides that. The highest such owner does."""
     state, ends = case.state, dict[str, bool]()
     for reader in sorted(
@@ -116,7 +120,7 @@ def job_will_run_later(case: Case, ref: Ref) -> bool:
 def can_run_pods_sequentially(case: Case) -> bool:
     """Return True for a batch Job whose Pods need not meet, if one of them has a place when jobs end."""
     job, queued = case.job, queued_workload(case)
-    if not (job.parts and is_non_indexed_batch_job(job.parts[0]) and frees_room_for_own_pods(case)):
+    if not (job.parts and is_non_indexed_batch_job(job.parts[0]) and can_bind_pods_one_by_one(case)):
         return False
     if queued is not None and not queued.has_reservation:
         return bool(fits_when_jobs_end(case))
@@ -128,7 +132,7 @@ def needs_more_bound_pods(case: Case) -> bool:
     """Return True if the job does no work until more of its Pods have nodes."""
     job = case.job
     is_short = bool(job.pending) and len(job.bound) < (needed_pod_count(job) or 0)
-    return is_short and not (job.bound and frees_room_for_own_pods(case))
+    return is_short and not (job.bound and can_bind_pods_one_by_one(case))
 
 
 def waits_only_for_other_jobs(findings: Sequence[Finding]) -> bool:
@@ -143,7 +147,7 @@ def waits_only_for_other_jobs(findings: Sequence[Finding]) -> bool:
     )
 
 
-def persistent_cause(findings: Sequence[Finding]) -> Finding | None:
+def cause_that_outlasts_other_jobs(findings: Sequence[Finding]) -> Finding | None:
     """Return a cause behind the headline which the end of other jobs does not remove."""
     for each in findings[1:]:
         is_own = each.stage not in (findings[0].stage, Stage.SCHEDULING) and not each.results_from
@@ -160,14 +164,14 @@ def fits_when_jobs_end(case: Case) -> bool | None:
     """
     queued = queued_workload(case)
     if queued is not None and not queued.has_reservation:
-        has_quota = _has_quota_when_jobs_end(queued, queued.failed_grades)
-        return has_quota and strict_fifo_blocker(queued)[1] and fits_on_flavor_nodes(queued)
+        has_quota = _has_quota_when_jobs_end(queued, queued.failed_flavor_attempts)
+        return has_quota and strict_fifo_blocker(queued)[1] and fits_flavor_nodes_when_jobs_end(queued)
     state, unit = case.state, case.unit
     entity = None if unit is None else unit.entity
     if case.shared is None and (case.job.missing or entity is None or entity.gate is not None):
-        from ganger.why.case.planned_pods import planned_job
+        from ganger.why.case.planned_pods import plan_job_with_all_pods
 
-        state, entity = (plan := planned_job(case)).trial.state, plan.entity
+        state, entity = (plan := plan_job_with_all_pods(case)).trial.state, plan.entity
     if entity is None or (demand := demand_of(state, entity)) is None:
         return None
     pods = list(state.pending_pods_of(entity))
@@ -178,7 +182,7 @@ def fits_when_jobs_end(case: Case) -> bool | None:
         counts = Counter(pod.spec.shape for pod in waiting)
         demand = demand._replace(counts=tuple(counts.items()), needed=max(lacking, 1))
     if not _demand_fits_when_jobs_end(case, demand):
-        goes_on = frees_room_for_own_pods(case) and _demand_fits_when_jobs_end(
+        goes_on = can_bind_pods_one_by_one(case) and _demand_fits_when_jobs_end(
             case, demand._replace(needed=1, topology_key=None)
         )
         return None if goes_on or _may_preempt(case, demand.priority, pods[0]) else False
@@ -188,14 +192,14 @@ def fits_when_jobs_end(case: Case) -> bool | None:
     return (is_plain and all(needs_only_resources(state, pod) for pod in pods)) or None
 
 
-def frees_room_for_own_pods(case: Case) -> bool:
+def can_bind_pods_one_by_one(case: Case) -> bool:
     """Return True if the job's Pods are bound one by one, and each that ends makes room for the next."""
     schedulers = {pod.spec.scheduler for pod in case.job.pods}
     is_gang = any(not group.foreign or schedulers - {DEFAULT_SCHEDULER} for group in case.job.groups)
-    return pods_end_one_by_one(case) and not is_gang
+    return pods_make_room_for_successors(case) and not is_gang
 
 
-def may_get_nodes(case: Case, demand: Demand, pod: Pod) -> bool:
+def may_fit_later_or_preempt(case: Case, demand: Demand, pod: Pod) -> bool:
     """Return False if Pods that never end leave too little for `demand`, which `pod` is part of."""
     return _demand_fits_when_jobs_end(case, demand) or _may_preempt(case, demand.priority, pod)
 
@@ -212,15 +216,14 @@ def _demand_fits_when_jobs_end(case: Case, demand: Demand) -> bool:
     )
 
 
-def pods_that_will_end(case: Case) -> list[Pod]:
-    """Return the Pods on nodes that end by themselves."""
+def bound_pods_that_will_end(case: Case) -> list[Pod]:
     pods = case.state.pods.values()
     return [pod for pod in pods if pod.node is not None and not pod.terminal and pod_will_end(case, pod)]
 
 
 def _room_when_jobs_end(case: Case) -> FreeRoom:
     room = FreeRoom(case.state)
-    room.subtract_pods(case.cached_for_all_jobs(pods_that_will_end), -1)
+    room.subtract_pods(case.cached_for_all_jobs(bound_pods_that_will_end), -1)
     return room
 
 
@@ -242,7 +245,7 @@ def strict_fifo_blocker(queued: "QueuedWorkload") -> tuple[str | None, bool | No
         for each in sorted(
             (each for each in waiting if cluster_queue_of(objects, each) is queue), key=queue_sort_key
         ):
-            admission, flavors = queued.queues.admissions.predict(each), queued.usable_flavors(each)
+            admission, flavors = queued.queues.admission_predictor.predict(each), queued.usable_flavors(each)
             if flavors is None or admission.outcome != "waits":
                 continue
             if not (has_quota := bool(flavors) and _has_quota_when_jobs_end(queued, admission.grades)):
@@ -258,7 +261,7 @@ def strict_fifo_blocker(queued: "QueuedWorkload") -> tuple[str | None, bool | No
 
 def _has_quota_when_jobs_end(queued: "QueuedWorkload", grades: Sequence["FlavorGrade"]) -> bool | None:
     """Return whether enough quota comes free; None if that needs an idle job, which may never run."""
-    case, tree, queue = queued.case, queued.tree, queued.queue
+    case, tree, queue = queued.case, queued.quota_tree, queued.queue
     if queue is None:
         return None
 
@@ -285,14 +288,14 @@ def _has_quota_when_jobs_end(queued: "QueuedWorkload", grades: Sequence["FlavorG
     return None if has_enough_quota(with_idle=True) else False
 
 
-def fits_on_flavor_nodes(queued: "QueuedWorkload") -> bool | None:
+def fits_flavor_nodes_when_jobs_end(queued: "QueuedWorkload") -> bool | None:
     """Return True if the Pods fit when jobs end, else None: an autoscaler acts only after admission."""
     return all(_demand_fits_when_jobs_end(queued.case, need) for need in _pod_set_demands(queued)) or None
 
 
 def _pod_set_demands(queued: "QueuedWorkload") -> Iterator[Demand]:
     """Yield for each pod set what it needs of the nodes of the first flavor that can serve it."""
-    from ganger.why.case.kueue.placing import shape_in_flavors
+    from ganger.why.case.kueue.placing import pod_shape_with_flavors
 
     for pods in queued.workload.pod_sets:
         grades = (
@@ -300,6 +303,6 @@ def _pod_set_demands(queued: "QueuedWorkload") -> Iterator[Demand]:
             for each in queued.admission.grades
             if each.pod_set == pods.name and each.fits_if_quota_is_unused
         )
-        shape = shape_in_flavors(pods, [queued.objects.flavors[each.flavor] for each in grades][:1])
-        needed = 1 if frees_room_for_own_pods(queued.case) else pods.min_count or pods.count
+        shape = pod_shape_with_flavors(pods, [queued.objects.flavors[each.flavor] for each in grades][:1])
+        needed = 1 if can_bind_pods_one_by_one(queued.case) else pods.min_count or pods.count
         yield Demand(((shape, needed),), needed, 0, "", pods.required_topology)

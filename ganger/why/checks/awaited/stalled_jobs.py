@@ -22,11 +22,16 @@ from ganger.domain.workloads.read_kinds.kueue import KUEUE_GROUP, KUEUE_WORKLOAD
 from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
 from ganger.domain.workloads.reporters.kubelet import container_reports
 from ganger.why.case.case import SCHEDULED_KINDS, Case
-from ganger.why.case.kueue.stored import condition_of, has_finished, is_workload_admitted, stored_workload
-from ganger.why.checks.common.free_room import pods_end_one_by_one
+from ganger.why.case.kueue.stored import (
+    condition_of,
+    has_finished,
+    is_workload_admitted,
+    stored_workload_manifest,
+)
+from ganger.why.checks.common.free_room import pods_make_room_for_successors
 from ganger.why.checks.common.program_logs import KUEUE, check_program_runs_remedy
-from ganger.why.checks.common.scale_up import scale_up_answers
-from ganger.why.checks.outlook import outlook_of
+from ganger.why.checks.common.scale_up import autoscaler_replies_to_pods
+from ganger.why.checks.outlook import classify_waiting_or_stuck
 from ganger.why.checks.registry import checks_of
 from ganger.why.checks.started import enough_pods_run, is_pod_running
 from ganger.worker.object_views import record_of
@@ -70,7 +75,7 @@ def diagnose_stalled_job(case: Case, ref: Ref) -> StalledJob | None:
     return case.cached(_StallDetector).diagnose(ref) if should_examine_other_jobs(case) else None
 
 
-def job_end_edits(case: Case, jobs: Iterable[Ref]) -> tuple[Edit, ...]:
+def edits_simulating_job_end(case: Case, jobs: Iterable[Ref]) -> tuple[Edit, ...]:
     """The edits that show the end of `jobs` on a copy: their Pods, groups and Workloads are gone."""
     edits: list[Edit] = []
     for other in (case.for_other_job(ref) for ref in jobs if _job_exists(case, ref)):
@@ -85,7 +90,7 @@ def job_end_edits(case: Case, jobs: Iterable[Ref]) -> tuple[Edit, ...]:
     return tuple(edits)
 
 
-def diagnose_leftovers(case: Case) -> StalledJob | None:
+def diagnose_ended_job_leftovers(case: Case) -> StalledJob | None:
     """Return a stall if the job of `case` has ended, but still has Pods or a Workload."""
     facts = case.job.parts[0].facts if case.job.parts else None
     end = None if facts is None else facts.succeeded or facts.failed
@@ -157,7 +162,7 @@ class _StallDetector:
         if not self._own.isdisjoint(pod.key for pod in other.job.pods):
             return None
         if (
-            found := diagnose_leftovers(other)
+            found := diagnose_ended_job_leftovers(other)
             or diagnose_orphan_workload(other)
             or _diagnose_ownerless_workload(other)
         ):
@@ -165,7 +170,7 @@ class _StallDetector:
         if _is_making_progress(other) or self._checked >= _MOST_CHECKED:
             return None
         self._checked += 1
-        cause = _persistent_main_cause(other.for_its_scheduler())
+        cause = _persistent_main_cause(other.with_foreign_pods_queued())
         if cause is None or any(map(self._is_own_job, refs_in([cause.summary]))):
             return None  # a deadlock has its own finding
         return _unstartable_job_stall(other, cause)
@@ -190,7 +195,9 @@ def _is_job_deleted(case: Case) -> bool:
 
 def _unfinished_workload(case: Case) -> Ref | None:
     kind = KUEUE_WORKLOAD.kind.name
-    found = case.get(KUEUE_WORKLOAD, case.ref.name) if case.ref.kind == kind else stored_workload(case)
+    found = (
+        case.get(KUEUE_WORKLOAD, case.ref.name) if case.ref.kind == kind else stored_workload_manifest(case)
+    )
     if found is None or has_finished(found):
         return None
     return Ref(kind, case.ref.namespace, found["metadata"]["name"])
@@ -199,7 +206,7 @@ def _unfinished_workload(case: Case) -> Ref | None:
 def _is_making_progress(case: Case) -> bool:
     """Whether the job has started, or runs Pods that do not need the other Pods."""
     return enough_pods_run(case) or (
-        pods_end_one_by_one(case) and _has_running_pods(case) and not _is_in_deadlock(case)
+        pods_make_room_for_successors(case) and _has_running_pods(case) and not _is_in_deadlock(case)
     )
 
 
@@ -216,13 +223,13 @@ def _persistent_main_cause(case: Case) -> Finding | None:
     """The job's main cause, if time cannot remove it. Absent Pods prove nothing: they may be unread."""
     checks = (each for stage in Stage for each in checks_of(stage) if not each.is_last_resort)
     findings = sort_headline_first(found for each in checks if each.applies(case) for found in each.run(case))
-    if not findings or outlook_of(case, findings) is not Outlook.STUCK:
+    if not findings or classify_waiting_or_stuck(case, findings) is not Outlook.STUCK:
         return None
     main = findings[0]
     match main.stage:
         case Stage.SCHEDULING:
             is_proved = main.code == Code.SCHEDULING_DEADLOCK or any(each.never for each in findings)
-            lasts = is_proved and not any(answer.coming for _, answer in scale_up_answers(case))
+            lasts = is_proved and not any(answer.coming for _, answer in autoscaler_replies_to_pods(case))
         case Stage.STARTUP if main.code in _CRASHES:
             statuses = (stored_trouble_status(case.state, pod) or {} for pod in case.job.bound)
             lasts = any(
@@ -252,33 +259,36 @@ def _unstartable_job_stall(case: Case, cause: Finding) -> StalledJob:
     is_deadlock = cause.code in _DEADLOCKS and ref.kind != "StatefulSet"  # it may be a service
     may_work = ref.kind == "CronJob" or (_has_running_pods(case) and not is_deadlock)
     deletion = None if may_work else _delete_job_remedy(case, does_no_work=is_deadlock)
-    if limit := _describe_time_limit(case):
+    if limit := _describe_job_time_limit(case):
         why += f"; it stays until {limit}"
     return StalledJob(
         ref, (ref, " cannot start", Private(ref, f": {why}", "")), deletion, inquiry, bool(limit)
     )
 
 
-def _describe_time_limit(case: Case) -> str:
+def _describe_job_time_limit(case: Case) -> str:
     """Name the limit that removes an unstarted job. Kueue sets PodsReady only under waitForPodsReady."""
     if (
         is_workload_admitted(case)
-        and condition_of(stored_workload(case) or {}, "PodsReady").get("status") == "False"
+        and condition_of(stored_workload_manifest(case) or {}, "PodsReady").get("status") == "False"
     ):
         return "the timeout of Kueue's waitForPodsReady"
     return "its deadline" if any(part.facts and part.facts.deadline for part in case.job.parts) else ""
 
 
 def _delete_job_remedy(case: Case, *, does_no_work: bool) -> Remedy | None:
-    """Return None if the job's object was not read. Only a leftover or a deadlock `does_no_work`."""
+    """Return a remedy that deletes the job; None if its object was not read.
+
+    Only a leftover or a deadlocked job `does_no_work`.
+    """
     from ganger.why.case.job_edits import delete_jobs_remedy
 
-    remedy = delete_jobs_remedy([case.job], job_end_edits(case, [case.ref]))
+    remedy = delete_jobs_remedy([case.job], edits_simulating_job_end(case, [case.ref]))
     return structs.replace(remedy, stops_no_work=does_no_work) if remedy.commands else None
 
 
 def _delete_pods_remedy(case: Case, pods: Sequence[Pod]) -> Remedy | None:
-    """Delete only `pods`, which preserves the job's status; the job, if a part would replace them."""
+    """Return a remedy that deletes only `pods`, or the whole job if a part would replace them."""
     if not all(part.facts and part.facts.has_ended for part in case.job.parts) or _unfinished_workload(case):
         return _delete_job_remedy(case, does_no_work=True)
     return Remedy(

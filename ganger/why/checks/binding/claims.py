@@ -20,7 +20,7 @@ from ganger.why.checks.common.pod_faults import (
 )
 
 
-class ClaimsNotReady(Check):
+class ClaimsNotReadyCheck(Check):
     codes = ("binding.provisioningFailed", "binding.waitsForClaims")
 
     def run(self, case: Case) -> Iterable[Finding]:
@@ -28,12 +28,16 @@ class ClaimsNotReady(Check):
         # Pods with a claim each would get a finding each if it were named.
         named = len({claim.uid for pod in pods for claim in _unbound_claims(case, pod)}) == 1
         faults = (
-            (pod, self._provisioning_fault(case, pod) or self._unready_claim_fault(case, pod, named=named))
+            (
+                pod,
+                self._find_provisioning_failure(case, pod)
+                or self._find_unready_claim(case, pod, named=named),
+            )
             for pod in pods
         )
         return findings_from_pod_faults(case, ((pod, fault) for pod, fault in faults if fault is not None))
 
-    def _provisioning_fault(self, case: Case, pod: Pod) -> PodFault | None:
+    def _find_provisioning_failure(self, case: Case, pod: Pod) -> PodFault | None:
         for claim in _unbound_claims(case, pod):
             if said := provisioning_failure(case.kube_events_about(claim.uid)):
                 describe = kubectl("describe", "pvc", claim.name, namespace=pod.namespace)
@@ -50,7 +54,7 @@ class ClaimsNotReady(Check):
                 )
         return None
 
-    def _unready_claim_fault(self, case: Case, pod: Pod, *, named: bool) -> PodFault | None:
+    def _find_unready_claim(self, case: Case, pod: Pod, *, named: bool) -> PodFault | None:
         """Return what the binding awaits. Another scheduler's choice shows as selected or nominated node."""
         is_refused = (
             pod.assumed is None and pod.condition is not None and pod.condition.reason == "Unschedulable"

@@ -19,7 +19,7 @@ from ganger.why.checks.common.pod_faults import (
 )
 from ganger.why.checks.common.program_logs import (
     read_program_log_remedy,
-    scheduler_program,
+    scheduler_component,
     time_without_progress_us,
 )
 
@@ -30,14 +30,16 @@ _TEXTS_BY_PLUGIN: Final = {
 _RETRY_PREFIX: Final = "wait for the next attempt; if it fails again, "
 
 
-class FailedBinding(Check):
+class FailedBindingCheck(Check):
     codes = ("binding.failed",)
 
     def run(self, case: Case) -> Iterable[Finding]:
-        faults = ((pod, self._binding_fault(case, pod)) for pod in unbound_pods(case) if pod.node is None)
+        faults = (
+            (pod, self._find_binding_failure(case, pod)) for pod in unbound_pods(case) if pod.node is None
+        )
         return findings_from_pod_faults(case, ((pod, fault) for pod, fault in faults if fault is not None))
 
-    def _binding_fault(self, case: Case, pod: Pod) -> PodFault | None:
+    def _find_binding_failure(self, case: Case, pod: Pod) -> PodFault | None:
         """Return the failure in the Pod's condition. That is of the last attempt, so a refusal ends it."""
         last = pod.condition
         if (
@@ -58,19 +60,19 @@ class FailedBinding(Check):
             )
         elif failure.is_denied:
             why, remedy = "the API server denied the binding", "allow the scheduler to create pods/binding"
-        said = Quoted(
+        quote = Quoted(
             by=pod.spec.scheduler, reason=last.reason, message=last.message, since=last.since, last=last.since
         )
         return PodFault(
             self.codes[0],
             "could not be bound",
             ((f"a node was chosen, but {why}",),),
-            untested_remedy("fixBinding", remedy) if remedy else (_read_scheduler_log_remedy(case, said),),
-            said,
+            untested_remedy("fixBinding", remedy) if remedy else (_read_scheduler_log_remedy(case, quote),),
+            quote,
             Effect.BLOCKS if failure.is_denied else Effect.WAITS,
         )
 
 
 def _read_scheduler_log_remedy(case: Case, said: Quoted) -> Remedy:
     when = "" if case.cached(time_without_progress_us) else _RETRY_PREFIX
-    return replace(read_program_log_remedy(case, scheduler_program(said.by), when), kind="fixBinding")
+    return replace(read_program_log_remedy(case, scheduler_component(said.by), when), kind="fixBinding")

@@ -30,7 +30,7 @@ from ganger.why.checks.common.pod_faults import (
     unbound_pods,
     untested_remedy,
 )
-from ganger.why.checks.common.program_logs import Program, check_program_runs_remedy
+from ganger.why.checks.common.program_logs import ClusterComponent, check_program_runs_remedy
 
 _BINDER_TIMEOUT_US: Final = 60 * SECOND
 """A binder that works has an answer by then: it waits 40 seconds for a reservation Pod."""
@@ -38,7 +38,7 @@ _RESERVATION_POD_PATTERN: Final = re.compile(r"reservation pod to allocate: ([\w
 _FIND_BINDER: Final = kubectl("get", "pods", "-A", "-l", "app=binder")
 
 
-class KaiBinder(Check):
+class UnboundByKaiBinderCheck(Check):
     codes = ("binding.binderFailed", Code.BINDING_WAITS_FOR_BINDER)
 
     def run(self, case: Case) -> list[Finding]:
@@ -46,7 +46,7 @@ class KaiBinder(Check):
 
 
 def waits_for_kai_binder(case: Case) -> bool:
-    """Whether KAI's scheduler has done its part for some Pods, so that guesses at it are left out."""
+    """Return True if KAI's scheduler chose nodes for some Pods that its binder has not bound."""
     return bool(case.cached(_binder_findings))
 
 
@@ -56,15 +56,15 @@ def _binder_findings(case: Case) -> list[Finding]:
     # Without BindRequests, only the time in the PodGroup shows it. It is about the gang's first Pods.
     uses_start_time = not case.has_read_kind(BIND_REQUEST) and not case.job.bound
     started = min(map(kai_last_start_time, gangs)) if uses_start_time else 0
-    faults = ((pod, _binder_fault_of_pod(case, pod, started)) for pod in unbound_pods(case))
+    faults = ((pod, _find_binder_fault(case, pod, started)) for pod in unbound_pods(case))
     return list(findings_from_pod_faults(case, ((pod, fault) for pod, fault in faults if fault is not None)))
 
 
-def _binder_fault_of_pod(case: Case, pod: Pod, started: int) -> PodFault | None:
+def _find_binder_fault(case: Case, pod: Pod, started: int) -> PodFault | None:
     request, events = case.get(BIND_REQUEST, pod.name), case.kube_events_about(pod.uid)
     if request and any(each["uid"] != pod.uid for each in request["metadata"].get("ownerReferences", ())):
         request = None  # it is left over from an earlier Pod of this name
-    requested_at = _creation_time(request) if request else 0
+    requested_at = _bind_request_creation_time(request) if request else 0
     status = request.get("status", {}) if request else {}
     error = next((each for each in events if each.reason == "BindingError"), None)
     if error is None and status.get("phase") == "Failed":
@@ -94,17 +94,17 @@ def _binder_fault_of_pod(case: Case, pod: Pod, started: int) -> PodFault | None:
     return None
 
 
-def _creation_time(request: Mapping[str, Any]) -> int:
+def _bind_request_creation_time(request: Mapping[str, Any]) -> int:
     written = request["metadata"].get("creationTimestamp")
     return parse_rfc3339(written) if written else 0
 
 
 def _waiting_for_binder_fault(case: Case, since: int, evidence: str) -> PodFault:
     is_late = bool(since) and case.now - since > _BINDER_TIMEOUT_US
-    check = check_program_runs_remedy(case, Program("KAI's binder", OperatorSignature("binder")))
+    check = check_program_runs_remedy(case, ClusterComponent("KAI's binder", OperatorSignature("binder")))
     check = replace(check, kind="startBinder", commands=check.commands if check.subjects else (_FIND_BINDER,))
     return PodFault(
-        KaiBinder.codes[1],
+        UnboundByKaiBinderCheck.codes[1],
         "got a node from KAI's scheduler, but no binding from its binder",
         ((f"{evidence}, and a binder that works answers within a minute",),),
         (check,),
@@ -122,17 +122,17 @@ def _binder_failed_fault(case: Case, error: Quoted) -> PodFault:
     )
     if found := _RESERVATION_POD_PATTERN.search(error.message):
         reserver, is_lasting = Ref.parse(f"Pod/{found[1]}"), True
-        state = Private(reserver, _container_waiting_suffix(case, reserver), "")
+        state = Private(reserver, _container_wait_reason_suffix(case, reserver), "")
         why = ("KAI's binder reserves a shared GPU with ", reserver, ", which did not start", state)
         remedy = ("make KAI's reservation Pods start: see the Events of ", reserver)
         remedies = (
             Remedy(kind="fixBinding", phrase=remedy, commands=(kubectl_on_object("describe", reserver),)),
         )
     status = Effect.BLOCKS if is_lasting else Effect.WAITS
-    return PodFault(KaiBinder.codes[0], "could not be bound", (why,), remedies, error, status)
+    return PodFault(UnboundByKaiBinderCheck.codes[0], "could not be bound", (why,), remedies, error, status)
 
 
-def _container_waiting_suffix(case: Case, ref: Ref) -> str:
+def _container_wait_reason_suffix(case: Case, ref: Ref) -> str:
     pod = case.state.pods.get(ref.key)
     status = stored_trouble_status(case.state, pod) if pod else None
     waiting = (each for each in container_reports(status or {}) if each.waits)

@@ -16,7 +16,7 @@ from ganger.why.checks.common.program_logs import if_it_lasts_prefix
 _SUMMARY: Final = ("its gang is below its minimum",)
 
 
-class ShortGang(Check):
+class GangBelowMinimumCheck(Check):
     codes = ("binding.short",)
     tells_equal_jobs_apart = True
 

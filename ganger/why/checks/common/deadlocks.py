@@ -31,7 +31,10 @@ def deadlock_finding(
     theirs: str,
     victims: Sequence[JobView],
 ) -> Finding:
-    """Return the finding that `job` `needs` what `rivals` use, which is `theirs`. The `victims` must go."""
+    """Return the finding that `job` and `rivals` block each other, with the remedy to delete `victims`.
+
+    `needs` describes what the job lacks, and `theirs` what the rivals use.
+    """
     names = join_first_few((each.ref,) for each in rivals)
     return Finding(
         code=code,
@@ -57,7 +60,7 @@ def _may_work_with_partial_pods(job: JobView) -> bool:
     return facts.reports_progress(OperatorProgress.RUNS) or 0 < (facts.enough_to_work or 0) <= running
 
 
-def waits_for_remaining_pods(job: JobView) -> bool:
+def is_idle_until_all_pods_run(job: JobView) -> bool:
     """Return True if `job` has Pods on nodes, and nothing shows that these work or end without the others."""
     if job.ref.kind in SERVICE_KINDS or not job.bound or _may_work_with_partial_pods(job):
         return False

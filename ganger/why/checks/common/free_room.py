@@ -26,12 +26,11 @@ from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.jobs.reader import JobPart
 from ganger.why.case.case import Case
 from ganger.why.checks.common.pod_faults import needed_pod_count
-from ganger.why.explaining.topology_domains import kind_of_domain
+from ganger.why.explaining.topology_domains import domain_noun
 
 
 class FreeRoom:
-    """The free capacity of each node. `add_free_amount` and `subtract_pods` change it, and leave the State as
-    it is.
+    """The free capacity of each node, as a scratch copy that can change without touching the State.
 
     With `on_all_nodes`, no taint or selector counts.
     """
@@ -45,7 +44,7 @@ class FreeRoom:
         self._rows = {name: row for row, name in enumerate(self._usage.names)}
 
     def eligible_nodes(self, pod: Pod) -> list[str]:
-        """The nodes that the taints and selectors allow."""
+        """Return the nodes that the tolerations and selectors of `pod` allow."""
         names = self._usage.names
         return [names[row] for row in np.flatnonzero(node_eligibility(self._usage, pod.spec.shape).allowed)]
 
@@ -69,8 +68,8 @@ class FreeRoom:
     def count_fitting_shapes(self, counts: Mapping[PodShape, int], only: str | None = None) -> int:
         return sum(min(int(fits.sum()), count) for fits, count in self._fit_counts_per_node(counts, only))
 
-    def count_in_best_domain(self, pods: Iterable[Pod], label: str) -> int:
-        """Return at most how many of `pods` fit on the nodes with the best value of `label`."""
+    def count_fitting_in_best_domain(self, pods: Iterable[Pod], label: str) -> int:
+        """Return at most how many of `pods` fit on the nodes that share one value of `label`."""
         return self._count_shapes_in_best_domain(_count_by_shape(pods), label)
 
     def may_fit_demand(self, demand: Demand) -> bool:
@@ -159,15 +158,19 @@ def describe_oversized_group(state: State, pods: Sequence[Pod], group: Group | N
             return ()
         leaves = set(state.leaf_group_keys(part.kind, part.key))
         own = [pod for pod in pods if pod.group in leaves]
-        if not 0 < (most := room.count_in_best_domain(own, part.topology_key)) < min(needed, len(own)):
+        if (
+            not 0
+            < (most := room.count_fitting_in_best_domain(own, part.topology_key))
+            < min(needed, len(own))
+        ):
             return ()
-        who, domain = "it" if part is root else f"{part.kind} {part.name}", kind_of_domain(part.topology_key)
+        who, domain = "it" if part is root else f"{part.kind} {part.name}", domain_noun(part.topology_key)
         return (f"{who} needs room for {needed} Pods in one {domain}; the largest {domain} holds {most}",)
 
     return describe_obstacle(state.forest.tree(root))
 
 
-def shrinking_remedy_kinds(state: State, pods: Sequence[Pod], job: JobView) -> frozenset[str]:
+def remedy_kinds_for_oversized_job(state: State, pods: Sequence[Pod], job: JobView) -> frozenset[str]:
     """Return the kinds of remedy for `job`, if a waiting Pod exceeds the largest node, or the job all nodes.
 
     Selectors, taints and topology do not count: they are other faults. Nor does a resource that no node has.
@@ -200,7 +203,7 @@ def shrinking_remedy_kinds(state: State, pods: Sequence[Pod], job: JobView) -> f
     return SHRINKING_KINDS - {"lowerRequest"} if job.bound else SHRINKING_KINDS
 
 
-def pods_end_one_by_one(case: Case) -> bool:
+def pods_make_room_for_successors(case: Case) -> bool:
     """Return True if the job's Pods make room for its next ones, as in a batch Job or a rollout."""
     job = case.job
     return bool(job.parts) and (_is_batch_job(job.parts[0]) or job.replicas_without_surge != job.wanted)
@@ -221,7 +224,13 @@ def is_non_indexed_batch_job(part: JobPart) -> bool:
 def non_gang_job_never_fits(case: Case) -> bool:
     """Whether a job that is no gang, but needs its Pods at once, lacks places beside those that it has."""
     job = case.job
-    if not job.parts or job.groups or job.missing or job.needed is None or pods_end_one_by_one(case):
+    if (
+        not job.parts
+        or job.groups
+        or job.missing
+        or job.needed is None
+        or pods_make_room_for_successors(case)
+    ):
         return False
     bound = [pod for pod in job.bound if pod.deletion is None]
     return _too_few_fit_on_empty_nodes(case.state, job.pending, job.needed - len(bound), bound)
@@ -248,4 +257,4 @@ def _too_few_fit_on_empty_nodes(
     needed = min(needed, len(pods))
     if room.count_fitting_pods(pods) < needed:
         return True
-    return topology_key is not None and room.count_in_best_domain(pods, topology_key) < needed
+    return topology_key is not None and room.count_fitting_in_best_domain(pods, topology_key) < needed

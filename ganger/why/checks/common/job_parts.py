@@ -1,4 +1,4 @@
-"""The parts of a job, and the change of one of their fields."""
+"""Reads the objects that make up a job, such as a JobSet and its Jobs, and builds remedies on them."""
 
 from collections.abc import Iterable, Iterator
 from functools import reduce
@@ -17,14 +17,14 @@ from ganger.why.case.case import Case
 _QUEUE_NAME: Final = "kueue.x-k8s.io/queue-name"
 
 
-def top_level_facts(case: Case) -> JobFacts | None:
-    """Return the facts of the object that the user edits; None if they are not known."""
+def parsed_top_level_job(case: Case) -> JobFacts | None:
+    """Return what was parsed from the job's top-level object, such as its roles and status; else None."""
     return case.job.parts[0].facts if case.job.parts else None
 
 
-def unfinished_parts(case: Case) -> Iterator[tuple[JobPart, JobFacts]]:
-    """The parts that were understood and have not ended; none if the job has ended."""
-    top = top_level_facts(case)
+def unfinished_job_objects(case: Case) -> Iterator[tuple[JobPart, JobFacts]]:
+    """Yield each parsed object of the job that has not ended, with its facts; none if the job has ended."""
+    top = parsed_top_level_job(case)
     for part in () if top is not None and top.has_ended else case.job.parts:
         if part.facts is not None and not part.facts.has_ended:
             yield part, part.facts
@@ -40,8 +40,8 @@ def non_routine_events(case: Case, part: JobPart) -> Iterator[Quoted]:
     )
 
 
-def current_warning(case: Case, parts: Iterable[JobPart]) -> tuple[Quoted, JobPart] | None:
-    """The newest Event about `parts` since the last Pod was made. A refused Pod has its own stage."""
+def newest_warning_since_last_pod(case: Case, parts: Iterable[JobPart]) -> tuple[Quoted, JobPart] | None:
+    """Return the newest such Event with its part. A refused Pod creation does not count."""
     last_created = max((pod.created_us for pod in case.job.pods), default=0)
     warnings = (
         (said, part)
@@ -95,7 +95,7 @@ def is_suspended_by_queue(case: Case, part: JobPart) -> bool:
 def set_field_remedy(
     kind: str, phrase: Phrase, part: JobPart, path: FieldPath, *, old: object, new: object
 ) -> Remedy:
-    """The remedy which sets the field at `path` of a part that was read."""
+    """Return the remedy that sets the field at `path` in the job's object `part`, which must be read."""
     assert part.declared is not None
 
     def rewrite(manifest: Manifest) -> None:
@@ -115,7 +115,7 @@ def set_field_remedy(
 
 
 def has_generic_status(part: JobPart) -> bool:
-    """Whether the kind of `part` has no reader that knows its status."""
+    """Return True if ganger has no reader for the status of the kind of `part`."""
     return part.reader is None or part.reader.has_general_status
 
 

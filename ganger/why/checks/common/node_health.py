@@ -36,11 +36,11 @@ def is_node_lost(case: Case, node: str) -> bool:
         return False
     if node in state.node_records:
         return is_node_unreachable(state, node)
-    return node in _gone_nodes(state, case.cluster)
+    return node in _deleted_nodes_with_pods(state, case.cluster)
 
 
 @once_per_state
-def _gone_nodes(state: State, cluster: Cluster) -> set[str]:
+def _deleted_nodes_with_pods(state: State, cluster: Cluster) -> set[str]:
     return deleted_nodes_with_pods(cluster, state)
 
 
@@ -49,7 +49,7 @@ def kubelet_reported_fault(case: Case, node: str) -> tuple[str, Quoted] | None:
 
 
 def failing_driver_pod(case: Case, resource: str, nodes: Collection[str]) -> Pod | None:
-    """A Pod of a DaemonSet on `nodes` that fails, and is named as a driver or plugin of the vendor.
+    """Return a failing DaemonSet Pod on `nodes` that is named like the vendor's driver or plugin.
 
     Those that only wait are left out: the plugin waits in an init container for the driver.
     """

@@ -49,11 +49,11 @@ class _Diagnosis(NamedTuple):
 def with_operator_diagnosis(case: Case, finding: Finding) -> Finding:
     """Return `finding` with what is known of the operator, in place of the general advice to check it."""
     operator = operator_of(case.job.parts[0])
-    found = _best_installation(case, operator)
+    installation = _find_operator_installation(case, operator)
     clauses, remedies = (
         _diagnose_absent_operator(case, operator)
-        if found is None
-        else _diagnose_installed_operator(case, operator, found)
+        if installation is None
+        else _diagnose_installed_operator(case, operator, installation)
     )
     kept = (each for each in finding.remedies if not (remedies and each.kind == "checkController"))
     return replace(finding, clauses=(*finding.clauses, *clauses), remedies=(*kept, *remedies))
@@ -61,7 +61,7 @@ def with_operator_diagnosis(case: Case, finding: Finding) -> Finding:
 
 def is_operator_down(case: Case) -> bool:
     """Whether the job's operator is installed, and none of its Pods is seen to run."""
-    found = _best_installation(case, operator_of(case.job.parts[0]))
+    found = _find_operator_installation(case, operator_of(case.job.parts[0]))
     return found is not None and not any(is_pod_running(case, pod) for pod in found.pods)
 
 
@@ -74,13 +74,13 @@ def lacks_operator(case: Case) -> bool:
         or not _were_all_pods_read(case)
     ):
         return False
-    found = _best_installation(case, operator)
+    found = _find_operator_installation(case, operator)
     return found is None or found.ignores_namespace(case.ref.namespace) or is_operator_down(case)
 
 
-def operator_pod(case: Case, operator: OperatorSignature) -> Ref | None:
+def find_operator_pod(case: Case, operator: OperatorSignature) -> Ref | None:
     """Return the operator's Pod whose log is most useful for the job; None if no Pod was found."""
-    found = _best_installation(case, operator)
+    found = _find_operator_installation(case, operator)
     return Ref.parse(_preferred_operator_pod(case, found).subject) if found and found.pods else None
 
 
@@ -115,7 +115,7 @@ def operator_of(part: JobPart) -> OperatorSignature:
     )
 
 
-def _best_installation(case: Case, operator: OperatorSignature) -> _Installation | None:
+def _find_operator_installation(case: Case, operator: OperatorSignature) -> _Installation | None:
     """Return the installation of `operator`, preferring one for the job's namespace, then a running one."""
     place = case.ref.namespace
     return min(
@@ -220,11 +220,11 @@ def _build_diagnosis(ref: Ref, state: str, step: str, command: str) -> _Diagnosi
 
 
 def _were_all_pods_read(case: Case) -> bool:
-    return _has_all_namespaces(case.state) and has_read_pods(case.cluster, case.state)
+    return _were_all_namespaces_read(case.state) and has_read_pods(case.cluster, case.state)
 
 
 @once_per_state
-def _has_all_namespaces(state: State) -> bool:
+def _were_all_namespaces_read(state: State) -> bool:
     """Return True if the Pods of all namespaces were read. An audit log has only those that changed."""
     is_audited = state.observed is None or "audit" in state.observed.source.split()
     return not (is_audited or lacks_other_namespaces(state))

@@ -36,7 +36,10 @@ class PodFault(NamedTuple):
 
 
 def findings_from_pod_faults(case: Case, faults: Iterable[tuple[Pod, PodFault]]) -> Iterator[Finding]:
-    """One finding for each fault, the most frequent first. Its first Pod gives quote and remedies."""
+    """Merge equal faults of many Pods into one finding each, the most frequent first.
+
+    The quote and the remedies are those of the first Pod.
+    """
     equal: dict[object, tuple[PodFault, list[Pod]]] = {}
     times: dict[object, list[int]] = {}
     for pod, fault in faults:
@@ -85,7 +88,7 @@ def needed_pod_count(job: JobView) -> int | None:
 
 
 def unbound_pods(case: Case) -> list[Pod]:
-    """The Pods that are still to be bound, also assumed ones. Empty if the job has enough bound Pods."""
+    """Return the Pods that are still to be bound, also assumed ones; none if enough Pods are bound."""
     job = case.job
     if job.needed and len(job.bound) >= job.needed:
         return []

@@ -17,11 +17,11 @@ SCALE_UP_TIMEOUT_US: Final = 900 * SECOND
 """After this time, both autoscalers give up a node that has not registered."""
 
 
-def scale_up_answers(case: Case) -> list[tuple[Pod, ScaleUpAnswer]]:
+def autoscaler_replies_to_pods(case: Case) -> list[tuple[Pod, ScaleUpAnswer]]:
     """Return the autoscaler's last answer to each Pod without a node; none on a changed copy."""
     if case.forked_at is not None or case.state.observed is None:
         return []
-    found = []
+    replies = []
     for pod in unbound_pods(case):
         answers = (
             cluster_autoscaler.parse_scale_up_event(said) or karpenter.parse_scale_up_event(said)
@@ -34,8 +34,8 @@ def scale_up_answers(case: Case) -> list[tuple[Pod, ScaleUpAnswer]]:
                 else []
             )
             answer = _with_stalled_node_obstacle(case, pod, answer)
-            found.append((pod, karpenter.failed_launch_answer(answer, failures[0]) if failures else answer))
-    return found
+            replies.append((pod, karpenter.failed_launch_answer(answer, failures[0]) if failures else answer))
+    return replies
 
 
 def _with_stalled_node_obstacle(case: Case, pod: Pod, answer: ScaleUpAnswer) -> ScaleUpAnswer:

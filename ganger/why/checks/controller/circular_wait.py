@@ -19,20 +19,20 @@ from ganger.domain.workloads.read_kinds.published_policy import published_policy
 from ganger.why.case.case import Case
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.job_parts import unfinished_parts
+from ganger.why.checks.common.job_parts import unfinished_job_objects
 
 _MINIMUM_WORDS: Final = ("minCount", "minAvailable", "minMember")
 """The words for the minimum of a gang in the messages of schedulers."""
 
 
-class CircularWaitCheck(Check):
+class PodCreationCycleCheck(Check):
     codes = (Code.CONTROLLER_CIRCLE,)
 
     def applies(self, case: Case) -> bool:
         return bool(case.job.missing and case.job.pending and case.job.groups)
 
     def run(self, case: Case) -> Iterator[Finding]:
-        for part, facts in unfinished_parts(case):
+        for part, facts in unfinished_job_objects(case):
             if (
                 facts.order
                 and (short := _gang_needing_later_pods(case, facts.order))
@@ -43,7 +43,7 @@ class CircularWaitCheck(Check):
 
 
 def _gang_needing_later_pods(case: Case, order: CreationOrder) -> tuple[Group, int] | None:
-    """A gang that reaches its minimum only with Pods which are made later, and the members before those."""
+    """Return a gang whose minimum needs Pods that are created later, and its member count before them."""
     job = case.job
     later = sum(role.number for role in job.missing if role.name in order.later)
     coming = sum(role.number for role in job.missing) - later
@@ -59,10 +59,14 @@ def _gang_needing_later_pods(case: Case, order: CreationOrder) -> tuple[Group, i
 def _scheduler_awaits_members(case: Case) -> bool:
     """Return True if the scheduler waits for more members. The default one ignores third-party groups."""
     unit = case.unit
-    if unit is None or unit.reported.refuses_leaders or any(pod.spec.gates for pod in unit.pods):
+    if (
+        unit is None
+        or unit.reported.refuses_leaders_with_followers
+        or any(pod.spec.gates for pod in unit.pods)
+    ):
         return False
-    is_said = any(word in message for message in unit.reported.messages for word in _MINIMUM_WORDS)
-    return is_said or unit.standing is SchedulingState.GATED
+    is_reported = any(word in message for message in unit.reported.messages for word in _MINIMUM_WORDS)
+    return is_reported or unit.scheduling_state is SchedulingState.GATED
 
 
 def _circular_wait_finding(

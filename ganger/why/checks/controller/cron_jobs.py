@@ -13,17 +13,17 @@ from ganger.domain.kube.times import rfc3339
 from ganger.domain.workloads.jobs.reader import JobPart
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader, CronJobReader
 from ganger.why.case.case import Case
-from ganger.why.case.cron_runs import cron_runs, is_cron_job
+from ganger.why.case.cron_runs import cron_runs_or_error, is_cron_job
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.job_parts import (
     kubectl_describe_remedy,
     metadata_of,
+    parsed_top_level_job,
     set_field_remedy,
-    top_level_facts,
-    unfinished_parts,
+    unfinished_job_objects,
 )
 from ganger.why.checks.common.operators import with_operator_diagnosis
-from ganger.why.checks.common.program_logs import check_program_runs_remedy, program_for_stage
+from ganger.why.checks.common.program_logs import check_program_runs_remedy, component_for_stage
 
 if TYPE_CHECKING:
     from ganger.why.case.cron_schedules import CronRuns
@@ -52,9 +52,9 @@ class MissedRunsCheck(Check):
         return is_cron_job(case) and "deletionTimestamp" not in metadata_of(case.job.parts[0])
 
     def run(self, case: Case) -> Iterator[Finding]:
-        top, runs = case.job.parts[0], case.cached(cron_runs)
+        top, runs = case.job.parts[0], case.cached(cron_runs_or_error)
         assert top.facts is not None
-        is_busy = bool(case.job.bound) or any(part is not top for part, _ in unfinished_parts(case))
+        is_busy = bool(case.job.bound) or any(part is not top for part, _ in unfinished_job_objects(case))
         if top.facts.suspended and not is_busy:
             return  # the check `suspended` reports that
         if isinstance(runs, str):
@@ -64,12 +64,12 @@ class MissedRunsCheck(Check):
             if not is_busy:
                 yield _never_due_finding(top)
         elif runs.missed is not None and case.forked_at is None:  # no controller runs on a copy
-            yield _explain_missed_run(case, top, runs, runs.missed)
+            yield _diagnose_missed_run(case, top, runs, runs.missed)
         elif runs.deadline == 0 and not is_busy:
             yield _zero_deadline_finding(top, "it will miss every run")
 
 
-def _explain_missed_run(case: Case, top: JobPart, runs: "CronRuns", due: int) -> Finding:
+def _diagnose_missed_run(case: Case, top: JobPart, runs: "CronRuns", due: int) -> Finding:
     assert top.manifest is not None
     assert top.facts is not None
     summary = f"it has missed its {'runs since' if runs.misses_more else 'run of'} {rfc3339(due)}"
@@ -153,7 +153,7 @@ def _unexplained_miss_finding(case: Case, top: JobPart, runs: "CronRuns", summar
     if zone and not spec.get("timeZone"):
         clauses.append(("it has no timeZone, so ganger assumes that kube-controller-manager uses UTC",))
     finding = _missed_runs_finding(
-        summary, (), check_program_runs_remedy(case, program_for_stage(case, Stage.CONTROLLER))
+        summary, (), check_program_runs_remedy(case, component_for_stage(case, Stage.CONTROLLER))
     )
     if runs.deadline is not None:
         clauses.insert(1, (f"{_DEADLINE} is {runs.deadline}, so a run that is later than that is skipped",))
@@ -185,9 +185,7 @@ def _unknown_schedule_finding(case: Case, top: JobPart, problem: str) -> Finding
     )
 
 
-class NoJobYetCheck(Check):
-    """A CronJob has no Job."""
-
+class CronJobHasNoJobCheck(Check):
     codes = (Code.CONTROLLER_NO_JOB_YET,)
 
     def applies(self, case: Case) -> bool:
@@ -195,10 +193,10 @@ class NoJobYetCheck(Check):
         return len(parts) == 1 and parts[0].declared is CronJobReader.declared and case.forked_at is None
 
     def run(self, case: Case) -> Iterator[Finding]:
-        top, facts = case.job.parts[0], top_level_facts(case)
+        top, facts = case.job.parts[0], parsed_top_level_job(case)
         if top.manifest is None or facts is None or facts.suspended or not case.job.missing:
             return
-        runs = case.cached(cron_runs)
+        runs = case.cached(cron_runs_or_error)
         if not (isinstance(runs, str) or runs.are_on_time):
             return  # MissedRunsCheck explains why no Job comes
         last = (top.manifest.get("status") or {}).get("lastScheduleTime")

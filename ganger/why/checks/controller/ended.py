@@ -16,12 +16,12 @@ from ganger.domain.workloads.reporters import kubelet
 from ganger.history.history import newest_event_of
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.job_parts import metadata_of, top_level_facts, unfinished_parts
+from ganger.why.checks.common.job_parts import metadata_of, parsed_top_level_job, unfinished_job_objects
 from ganger.why.checks.common.node_health import stuck_pod_remedies
 from ganger.why.trial.setbacks import is_termination_overdue
 
 
-class EndedCheck(Check):
+class JobEndedCheck(Check):
     """A job has succeeded or failed, a part of it has failed, or its deadline is over."""
 
     codes = (
@@ -33,7 +33,7 @@ class EndedCheck(Check):
     )
 
     def run(self, case: Case) -> Iterator[Finding]:
-        job, top = case.job, top_level_facts(case)
+        job, top = case.job, parsed_top_level_job(case)
         if top is not None and top.succeeded is not None:
             yield Finding(
                 code="controller.finished",
@@ -60,7 +60,7 @@ class EndedCheck(Check):
                     yield _failed_finding(case, part, said)
                 return
         if len(job.bound) < (job.needed or 0):
-            for part, facts in unfinished_parts(case):
+            for part, facts in unfinished_job_objects(case):
                 if facts.deadline is not None and facts.deadline <= case.now:
                     yield _deadline_exceeded_finding(case, part, facts, None)
                     return
@@ -126,8 +126,8 @@ def _failed_finding(case: Case, part: JobPart, quote: Quoted) -> Finding:
         clauses.append((f"{count_noun(len(failed), 'Pod')} failed; the newest is {last.name}",))
     elif not unplaced and (gone := _last_warning_of_deleted_pod(case)):
         pod, warning = gone
-        is_told = quote.reason == "BackoffLimitExceeded" or not quote.message
-        quote = warning if is_told else quote
+        quotes_warning = quote.reason == "BackoffLimitExceeded" or not quote.message
+        quote = warning if quotes_warning else quote
         clauses.append((pod, f" is deleted, and its last warning was {warning.reason}"))
     logs = () if last is None else (kubectl("logs", last.name, "--all-containers", namespace=last.namespace),)
     first = "make room for all its Pods, and then" if unplaced else "remove the cause of the failure, and"
@@ -169,7 +169,7 @@ def _last_warning_of_deleted_pod(case: Case) -> tuple[Ref, Quoted] | None:
     """Find the warning by Pod name: the Job controller deletes the active Pods of a Job that fails."""
     names = [re.compile(_pod_name_pattern(part)) for part in case.job.parts if part.manifest]
     created = metadata_of(case.job.parts[0]).get("creationTimestamp")
-    found = []
+    warnings = []
     for uid, name in {
         (about["uid"], about["name"]): None
         for each in case.objects(KUBE_EVENT)
@@ -178,8 +178,8 @@ def _last_warning_of_deleted_pod(case: Case) -> tuple[Ref, Quoted] | None:
         pod, events = Ref("Pod", case.ref.namespace, name), case.kube_events_about(uid)
         said = kubelet.unresolved_startup_warning(events) or kubelet.warning_after_start(events)
         if said and created and rfc3339(said.since) >= str(created) and pod.key not in case.state.pods:
-            found.append((pod, said))
-    return max(found, key=lambda each: each[1].last, default=None)
+            warnings.append((pod, said))
+    return max(warnings, key=lambda each: each[1].last, default=None)
 
 
 def _pod_name_pattern(part: JobPart) -> str:
@@ -203,9 +203,7 @@ def job_deletion_time(case: Case) -> str | None:
     return None if gone is None else rfc3339(gone.at)
 
 
-class DeletedCheck(Check):
-    """The object of a job is deleted, or is being deleted."""
-
+class JobDeletedCheck(Check):
     codes = (Code.CONTROLLER_DELETED,)
 
     def applies(self, case: Case) -> bool:

@@ -11,17 +11,15 @@ from ganger.domain.workloads.jobs.owners import normalize_kind
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import is_finished_or_remote
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.job_parts import unfinished_parts
+from ganger.why.checks.common.job_parts import unfinished_job_objects
 from ganger.why.checks.controller.ended import job_deletion_time
-from ganger.why.checks.started import runs_elsewhere
+from ganger.why.checks.started import runs_under_other_controller
 
 _MULTI_KUEUE: Final = "kueue.x-k8s.io/multikueue"
 _CORRECT_KIND: Final = Remedy(kind="nextStep", phrase=("compare the job with the paths in its JobKind",))
 
 
-class NotUnderstoodCheck(Check):
-    """The object of a job was not read, or ganger does not understand it."""
-
+class UnreadOrUnparsedJobCheck(Check):
     codes = ("controller.notUnderstood", "controller.ownerUnknown")
 
     def applies(self, case: Case) -> bool:
@@ -62,19 +60,19 @@ class NotUnderstoodCheck(Check):
             )
 
 
-class ManagedElsewhereCheck(Check):
+class ManagedByOtherControllerCheck(Check):
     """A job names another controller than the usual one, which has made no Pod in this cluster."""
 
     codes = (Code.CONTROLLER_MANAGED_ELSEWHERE,)
 
     def run(self, case: Case) -> Iterator[Finding]:
         managed = next(
-            ((part, facts.manager) for part, facts in unfinished_parts(case) if facts.manager), None
+            ((part, facts.manager) for part, facts in unfinished_job_objects(case) if facts.manager), None
         )
         if managed is None or case.job.pods or is_finished_or_remote(case):
             return
         part, manager = managed
-        if runs_elsewhere(case):
+        if runs_under_other_controller(case):
             yield Finding(
                 code=Code.CONTROLLER_MANAGED_ELSEWHERE,
                 status=Effect.CLEARED,
@@ -97,13 +95,13 @@ class ManagedElsewhereCheck(Check):
         )
 
 
-class ObjectMissingCheck(Check):
+class MissingTemplateSourceCheck(Check):
     """A job names an object that has the templates of its Pods, and that does not exist."""
 
     codes = ("controller.objectMissing",)
 
     def run(self, case: Case) -> Iterator[Finding]:
-        for part, facts in unfinished_parts(case):
+        for part, facts in unfinished_job_objects(case):
             if (ref := facts.absent) is None or part.reader is None:
                 continue
             kind = next(each for each in part.reader.named_kinds if each.kind.name == ref.kind)

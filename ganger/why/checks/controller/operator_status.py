@@ -20,12 +20,12 @@ from ganger.domain.workloads.jobs.reader import (
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.job_parts import (
-    current_warning,
     has_generic_status,
     kubectl_describe_remedy,
     last_readiness_failure,
-    top_level_facts,
-    unfinished_parts,
+    newest_warning_since_last_pod,
+    parsed_top_level_job,
+    unfinished_job_objects,
 )
 from ganger.why.checks.common.program_logs import if_it_lasts_prefix
 from ganger.why.checks.started import enough_pods_run, is_pod_running
@@ -43,7 +43,7 @@ class OperatorStatusCheck(Check):
         return case.forked_at is None
 
     def run(self, case: Case) -> Iterator[Finding]:
-        facts = top_level_facts(case)
+        facts = parsed_top_level_job(case)
         if facts is None or facts.operator_status is None or facts.has_ended or facts.suspended:
             return
         status = facts.operator_status
@@ -56,15 +56,15 @@ class OperatorStatusCheck(Check):
             return
         elif status.progress is OperatorProgress.UNREADY:
             probe = last_readiness_failure(case)
-            yield _note_finding((status.meaning,), *(probe[:1] if probe else ()))
+            yield _non_blocking_note_finding((status.meaning,), *(probe[:1] if probe else ()))
         elif waiting := [(Ref.parse(pod.subject),) for pod in case.job.pending]:
-            yield _note_finding(
+            yield _non_blocking_note_finding(
                 (status.meaning,), ("it runs, although there is no node for ", *join_first_few(waiting))
             )
 
 
 def _are_first_pods_running(case: Case, order: CreationOrder | None) -> bool:
-    """Whether all Pods run, but for those that are made when these are ready."""
+    """Return True if all Pods run, except those that are only created once these are ready."""
     pods = list(filter(is_active, case.job.pods))
     if order is None or not pods or any(role.name not in order.later for role in case.job.missing):
         return False
@@ -117,13 +117,13 @@ def _not_ready_finding(case: Case, status: OperatorStatus) -> Finding:
     )
 
 
-def _note_finding(summary: Phrase, *clauses: Phrase) -> Finding:
+def _non_blocking_note_finding(summary: Phrase, *clauses: Phrase) -> Finding:
     return Finding(
         code="controller.note", status=Effect.CLEARED, topic=Topic.NOTE, summary=summary, clauses=clauses
     )
 
 
-class SchedulingBlockedCheck(Check):
+class SchedulingBlockedConditionCheck(Check):
     """The Job controller makes no Pod while the Workload or the PodGroup of a Job is missing or wrong.
 
     Source: KEP-5547, and the Job controller's job_scheduling_manager.go after 1.37.
@@ -136,7 +136,7 @@ class SchedulingBlockedCheck(Check):
         return case.forked_at is None and bool(case.job.missing)
 
     def run(self, case: Case) -> Iterator[Finding]:
-        for part, facts in unfinished_parts(case):
+        for part, facts in unfinished_job_objects(case):
             if facts.blocked is None or case.cached(enough_pods_run):
                 continue
             if facts.blocked.reason in _NOT_FOUND:
@@ -156,14 +156,14 @@ class SchedulingBlockedCheck(Check):
             return
 
 
-class ReportsFaultCheck(Check):
+class GenericControllerFaultCheck(Check):
     """A part of a job, of a kind without its own reader, reports a fault in its status or an Event."""
 
     codes = ("controller.reportsFault",)
 
     def applies(self, case: Case) -> bool:
         """Return True for an active job with a generic part, except on a copy, where no controller runs."""
-        top = top_level_facts(case)
+        top = parsed_top_level_job(case)
         is_going = top is None or not (top.has_ended or top.suspended)
         return case.forked_at is None and is_going and any(map(has_generic_status, case.job.parts))
 
@@ -181,7 +181,9 @@ class ReportsFaultCheck(Check):
                     part, (part.ref, f": {facts.operator_status.meaning}"), facts.operator_status.said
                 )
                 return
-        if (warning := current_warning(case, parts)) is not None and not case.cached(enough_pods_run):
+        if (warning := newest_warning_since_last_pod(case, parts)) is not None and not case.cached(
+            enough_pods_run
+        ):
             said, part = warning
             yield _reported_fault_finding(
                 part, (part.ref, f" has the warning {said.reason}, and no Pod was created since"), said
@@ -199,7 +201,7 @@ def _reported_fault_finding(part: JobPart, clause: Phrase, said: Quoted | None) 
     )
 
 
-class WarnsCheck(Check):
+class ControllerWarningEventCheck(Check):
     """All Pods of a job exist, and a part of it has had a Warning Event since they were made.
 
     The warning may be harmless or over, so it comes after all causes that block the Pods.
@@ -215,14 +217,14 @@ class WarnsCheck(Check):
     def run(self, case: Case) -> Iterator[Finding]:
         parts = [
             part
-            for part, _ in unfinished_parts(case)
+            for part, _ in unfinished_job_objects(case)
             if not has_generic_status(part) and case.kube_events_about(part.uid)
         ]
         if not parts:
             return
-        refused = _refusal_after_last_pod(case, parts)
+        refused = _refused_creation_after_last_pod(case, parts)
         if not case.cached(enough_pods_run):
-            if (warning := refused or current_warning(case, parts)) is not None:
+            if (warning := refused or newest_warning_since_last_pod(case, parts)) is not None:
                 yield _controller_warning_finding(*warning)
         elif refused is not None:
             said, part = refused
@@ -236,11 +238,14 @@ class WarnsCheck(Check):
             )
 
 
-def _refusal_after_last_pod(case: Case, parts: list[JobPart]) -> tuple[Quoted, JobPart] | None:
+def _refused_creation_after_last_pod(case: Case, parts: list[JobPart]) -> tuple[Quoted, JobPart] | None:
     """Return a creation that was refused after the last Pod's, such as of the Pods' Service."""
-    made = max(pod.created_us for pod in case.job.pods)
+    last_created = max(pod.created_us for pod in case.job.pods)
     warnings = (
-        (said, part) for part in parts for said in case.kube_events_about(part.uid) if said.last > made
+        (said, part)
+        for part in parts
+        for said in case.kube_events_about(part.uid)
+        if said.last > last_created
     )
     return next((each for each in warnings if parse_creation_refusal(each[0])), None)
 

@@ -21,8 +21,8 @@ from ganger.why.checks.common.job_parts import (
     last_readiness_failure,
     local_queue_name,
     non_routine_events,
-    top_level_facts,
-    unfinished_parts,
+    parsed_top_level_job,
+    unfinished_job_objects,
 )
 from ganger.why.checks.common.operators import (
     has_no_status,
@@ -34,13 +34,13 @@ from ganger.why.checks.common.operators import (
 from ganger.why.checks.common.program_logs import (
     KUEUE,
     check_program_runs_remedy,
+    component_for_stage,
     if_it_lasts_prefix,
-    program_for_stage,
     read_program_log_remedy,
 )
 
 
-class PodsNotMadeCheck(Check):
+class PodsNotCreatedCheck(Check):
     """The controller of a job has not made all Pods that it needs, and no other check knows why."""
 
     codes = (Code.CONTROLLER_PODS_NOT_MADE, Code.CONTROLLER_NOT_RESUMED, Code.CONTROLLER_WARNS)
@@ -55,9 +55,9 @@ class PodsNotMadeCheck(Check):
 
     def run(self, case: Case) -> Iterator[Finding]:
         job, top = case.job, case.job.parts[0]
-        for part, facts in unfinished_parts(case):
+        for part, facts in unfinished_job_objects(case):
             if facts.suspended and is_suspended_by_queue(case, part):
-                yield _not_resumed_finding(case, part)
+                yield _not_resumed_by_kueue_finding(case, part)
                 return
         assert top.reader is not None
         missing, controller = (
@@ -114,7 +114,7 @@ class PodsNotMadeCheck(Check):
             summary=summary,
             clauses=(not_made, *why),
             said=warning,
-            remedies=(check_program_runs_remedy(case, program_for_stage(case, Stage.CONTROLLER)),)
+            remedies=(check_program_runs_remedy(case, component_for_stage(case, Stage.CONTROLLER)),)
             if delay is None
             else (),
         )
@@ -146,14 +146,14 @@ def _normal_delay_reasons(case: Case) -> Iterator[str]:
     job = case.job
     if leaving := _terminating_pod_count(case):
         yield f"it may wait for the end of {count_noun(leaving, 'terminating Pod')}"
-    for _, facts in unfinished_parts(case):
+    for _, facts in unfinished_job_objects(case):
         if facts.order and (job.pending or (job.bound and not facts.order.needs_only_node)):
             yield facts.order.rule
     if failed := sum(pod.phase == "Failed" for pod in job.pods):
         yield f"{count_noun(failed, 'Pod')} failed; a controller waits before it tries again or gives up"
 
 
-def _not_resumed_finding(case: Case, part: JobPart) -> Finding:
+def _not_resumed_by_kueue_finding(case: Case, part: JobPart) -> Finding:
     queue = local_queue_name(part, case.job.parts[0])
     waits: Phrase = ("it is suspended until Kueue admits it", f" through LocalQueue {queue}" if queue else "")
     remedies: tuple[Remedy, ...] = ()
@@ -185,13 +185,13 @@ def _not_resumed_finding(case: Case, part: JobPart) -> Finding:
     )
 
 
-class NoOperatorCheck(PodsNotMadeCheck):
+class NoOperatorCheck(PodsNotCreatedCheck):
     """A job has no status, and no operator serves it. That matters even if its Pods would be refused, too."""
 
     is_last_resort = False
 
     def applies(self, case: Case) -> bool:
-        facts = top_level_facts(case)
+        facts = parsed_top_level_job(case)
         if (
             facts is None
             or facts.suspended
@@ -205,7 +205,7 @@ class NoOperatorCheck(PodsNotMadeCheck):
         return (replace(each, results_from=(Stage.QUEUE, Stage.CREATION)) for each in super().run(case))
 
 
-class NoPodsCheck(Check):
+class GenericJobWithoutPodsCheck(Check):
     """A job has no Pod, or none but those that have succeeded, and its kind does not say if it wants more."""
 
     codes = ("controller.noStatus", Code.CONTROLLER_NO_PODS)

@@ -16,9 +16,9 @@ from ganger.why.checks.check import Check
 from ganger.why.checks.common.job_parts import (
     has_generic_status,
     is_suspended_by_queue,
+    parsed_top_level_job,
     set_field_remedy,
-    top_level_facts,
-    unfinished_parts,
+    unfinished_job_objects,
 )
 from ganger.why.checks.common.program_logs import time_without_progress_us
 
@@ -29,7 +29,7 @@ class SuspendedCheck(Check):
     codes = (Code.CONTROLLER_SUSPENDED, "controller.childSuspended")
 
     def run(self, case: Case) -> Iterator[Finding]:
-        going = list(unfinished_parts(case))
+        going = list(unfinished_job_objects(case))
         suspended = [(part, facts.suspended) for part, facts in going if facts.suspended]
         others: list[tuple[JobPart, FieldPath]] = []
         if suspended and (top := suspended[0][0]) is case.job.parts[0]:
@@ -42,7 +42,7 @@ class SuspendedCheck(Check):
             return
         part, path = suspended[0]
         is_queued = is_suspended_by_queue(case, part)
-        if is_queued and not _is_left_suspended(case, part):
+        if is_queued and not _is_child_left_suspended(case, part):
             return
         is_top = part is case.job.parts[0]
         names: Phrase = join_first_few((each.ref,) for each, _ in suspended)
@@ -72,7 +72,7 @@ class SuspendedCheck(Check):
         )
 
 
-def _is_left_suspended(case: Case, part: JobPart) -> bool:
+def _is_child_left_suspended(case: Case, part: JobPart) -> bool:
     """Return True if Kueue resumed the whole job long ago, and `part` has no Workload of its own."""
     top = case.job.parts[0]
     is_whole = part is not top and len(case.job.groups) == 1 and is_suspended_by_queue(case, top)
@@ -80,7 +80,7 @@ def _is_left_suspended(case: Case, part: JobPart) -> bool:
 
 
 class ScaledToZeroCheck(Check):
-    """A job wants no Pod, since its replicas or its parallelism are 0.
+    """Finds a job that wants no Pod, since its replicas or its parallelism are 0.
 
     A Job without parallelism has work left that it never does. A service with 0 replicas lacks nothing.
     """
@@ -88,7 +88,7 @@ class ScaledToZeroCheck(Check):
     codes = (Code.CONTROLLER_SCALED_TO_ZERO,)
 
     def run(self, case: Case) -> Iterator[Finding]:
-        facts = top_level_facts(case)
+        facts = parsed_top_level_job(case)
         if facts is None or not facts.zero or facts.has_ended or case.job.wanted:
             return
         top, field = case.job.parts[0], format_path(facts.zero)

@@ -35,7 +35,7 @@ _VALIDATED_FIELDS: Final = re.compile(
 """The fields that a log stores whole, and that controllers do not fill in."""
 
 
-class InvalidTemplate(TemplateCheck):
+class InvalidTemplateCheck(TemplateCheck):
     """The API server finds a Pod invalid: as it is written, or after the defaults of a LimitRange."""
 
     codes = (Code.CREATION_INVALID_TEMPLATE,)
@@ -93,7 +93,7 @@ def _low_default_limit_objections(case: Case, pods: MissingPods) -> Iterator[Obj
 
 
 def _limit_equals_request_remedy(case: Case, resource: str) -> Remedy:
-    def change(spec: dict[str, Any]) -> None:
+    def set_limits_to_requests(spec: dict[str, Any]) -> None:
         for each in containers_of(spec):
             if resource in declared_requests_or_limits(each, "requests"):
                 each["resources"]["limits"] = {
@@ -101,10 +101,10 @@ def _limit_equals_request_remedy(case: Case, resource: str) -> Remedy:
                     **declared_requests_or_limits(each, "limits"),
                 }
 
-    return resubmit_remedy(case, f"with limits.{resource} equal to the request", change)
+    return resubmit_remedy(case, f"with limits.{resource} equal to the request", set_limits_to_requests)
 
 
-class PriorityMismatch(TemplateCheck):
+class PriorityMismatchCheck(TemplateCheck):
     """A template sets a priority or a preemption policy other than that of its PriorityClass."""
 
     codes = (Code.CREATION_PRIORITY_MISMATCH,)

@@ -23,7 +23,7 @@ from ganger.why.checks.creation.template_check import (
 )
 
 
-class OutsideLimitRange(TemplateCheck):
+class OutsideLimitRangeCheck(TemplateCheck):
     codes = (Code.CREATION_LIMIT_RANGE,)
     reads = (LIMIT_RANGE,)
 
@@ -76,7 +76,7 @@ def relax_bound_remedy(ref: Ref, broken: BrokenBound) -> Remedy:
     """Return a remedy that moves the bound as far as needed, or removes it if the Pod sets no value."""
     value = _format_actual_value(broken)
 
-    def rewrite(manifest: Manifest) -> None:
+    def set_or_remove_bound(manifest: Manifest) -> None:
         bounds = manifest["spec"]["limits"][broken.item][broken.rule]
         del bounds[broken.resource]
         bounds.update({broken.resource: value} if value else {})
@@ -85,7 +85,7 @@ def relax_bound_remedy(ref: Ref, broken: BrokenBound) -> Remedy:
     return Remedy(
         kind="changeLimitRange",
         phrase=(f"set {field}", ref, f" to {value}") if value else (f"remove {field}", ref),
-        edits=(ChangeObject(ref.kind, ref.key, rewrite),),
+        edits=(ChangeObject(ref.kind, ref.key, set_or_remove_bound),),
         subjects=(ref.subject,),
         before=broken.bound,
         after=value,

@@ -27,9 +27,7 @@ from ganger.why.checks.creation.template_check import (
 )
 
 
-class ServiceAccountMissing(TemplateCheck):
-    """The ServiceAccount of a Pod does not exist."""
-
+class MissingServiceAccountCheck(TemplateCheck):
     codes = (Code.CREATION_SERVICE_ACCOUNT_MISSING,)
 
     def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
@@ -59,7 +57,7 @@ def _missing_account_objection(case: Case, name: str) -> Objection:
     return Objection(((ref, " does not exist"),), (remedy,), name)
 
 
-class NamespaceTerminating(TemplateCheck):
+class NamespaceTerminatingCheck(TemplateCheck):
     """The namespace of a job is being deleted. No Event reports that: it cannot be created there either."""
 
     codes = ("creation.namespaceTerminating",)
@@ -74,9 +72,7 @@ class NamespaceTerminating(TemplateCheck):
             yield Objection((clause,), (resubmit_remedy(case, "in another namespace"),))
 
 
-class PriorityClassMissing(TemplateCheck):
-    """The PriorityClass of a Pod does not exist."""
-
+class MissingPriorityClassCheck(TemplateCheck):
     codes = (Code.CREATION_PRIORITY_CLASS_MISSING,)
 
     def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
@@ -110,9 +106,7 @@ def _priority_class_objection(case: Case, name: str) -> Objection:
     return Objection(((ref, " does not exist"),), (create, drop), name)
 
 
-class RuntimeClassMissing(TemplateCheck):
-    """The RuntimeClass of a Pod does not exist."""
-
+class MissingRuntimeClassCheck(TemplateCheck):
     codes = (Code.CREATION_RUNTIME_CLASS_MISSING,)
 
     def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:

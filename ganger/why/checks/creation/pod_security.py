@@ -25,22 +25,22 @@ from ganger.worker.object_views import record_of
 _HOST_NAMESPACE_FIELDS: Final = ("hostNetwork", "hostPID", "hostIPC")
 
 
-class PodSecurity(TemplateCheck):
+class PodSecurityCheck(TemplateCheck):
     codes = (Code.CREATION_POD_SECURITY,)
 
     def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
         refusal = self.reported_refusal(case)
         # Without a label, the API server has a default level, which only its message shows.
         level = _enforced_level(case) or (refusal.name if refusal else "privileged")
-        if found := pod_security_violations(pods.spec, level):
+        if violated := pod_security_violations(pods.spec, level):
 
             def change(spec: dict[str, Any]) -> None:
-                spec.update(dict.fromkeys(found, False))
+                spec.update(dict.fromkeys(violated, False))
 
             remedy = resubmit_remedy(case, f"so that it meets the level {level}")
-            if set(found) <= set(_HOST_NAMESPACE_FIELDS):
-                remedy = resubmit_remedy(case, f"without {first_few(found)}", change)
-            clauses = (_enforced_level_clause(case, level), (f"it forbids {first_few(found)}",))
+            if set(violated) <= set(_HOST_NAMESPACE_FIELDS):
+                remedy = resubmit_remedy(case, f"without {first_few(violated)}", change)
+            clauses = (_enforced_level_clause(case, level), (f"it forbids {first_few(violated)}",))
             yield Objection(
                 clauses,
                 (remedy, _lower_level_remedy(case, pod_security_violations(pods.spec, "baseline"))),
@@ -73,13 +73,15 @@ def _enforced_level_clause(case: Case, level: str) -> Phrase:
 def _lower_level_remedy(case: Case, of_baseline: list[str]) -> Remedy:
     ref, level = Ref(NAMESPACE.name, "", case.ref.namespace), "privileged" if of_baseline else "baseline"
 
-    def rewrite(manifest: Manifest) -> None:
+    def set_enforce_label(manifest: Manifest) -> None:
         manifest["metadata"].setdefault("labels", {})[ENFORCE_LABEL] = level
 
     return Remedy(
         kind="changePodSecurity",
         phrase=("lower the level of ", ref, f" to {level}, for all of its Pods"),
-        edits=(ChangeObject(ref.kind, ref.key, rewrite),) if record_of(case.state, ref.kind, ref.key) else (),
+        edits=(ChangeObject(ref.kind, ref.key, set_enforce_label),)
+        if record_of(case.state, ref.kind, ref.key)
+        else (),
         subjects=(ref.subject,),
         after=level,
         commands=(kubectl_on_object("label", ref, "--overwrite", f"{ENFORCE_LABEL}={level}"),),

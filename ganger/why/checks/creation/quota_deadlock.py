@@ -21,7 +21,7 @@ from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.read_kinds.policies import RESOURCE_QUOTA
 from ganger.history.lookup.jobs import all_jobs
 from ganger.why.case.case import Case
-from ganger.why.checks.common.deadlocks import deadlock_finding, waits_for_remaining_pods
+from ganger.why.checks.common.deadlocks import deadlock_finding, is_idle_until_all_pods_run
 from ganger.why.checks.common.free_room import is_non_indexed_batch_job
 from ganger.why.checks.creation.quota_usage import missing_pod_quota_demands, usage_by_quota
 from ganger.why.checks.creation.template_check import CreationCheck
@@ -35,7 +35,7 @@ class _JobQuotaShare(NamedTuple):
     need: Counter[str]
 
 
-class QuotaDeadlock(CreationCheck):
+class QuotaDeadlockCheck(CreationCheck):
     codes = (Code.CREATION_DEADLOCK,)
     tells_equal_jobs_apart = True
 
@@ -48,7 +48,7 @@ class QuotaDeadlock(CreationCheck):
             if not invalid_quantity_message(RESOURCE_QUOTA, each)
         ]
         begun = (
-            case.cached_for_all_jobs(_half_created_cases, (_half_created_cases, case.ref.namespace))
+            case.cached_for_all_jobs(_half_created_job_cases, (_half_created_job_cases, case.ref.namespace))
             if quotas
             else ()
         )
@@ -62,10 +62,10 @@ def _is_half_created(job: JobView) -> bool:
     top = job.parts[0] if job.parts else None
     if top is None or top.manifest is None or not job.missing or job.pending or spare_pod_count(job):
         return False
-    return not is_non_indexed_batch_job(top) and waits_for_remaining_pods(job)
+    return not is_non_indexed_batch_job(top) and is_idle_until_all_pods_run(job)
 
 
-def _half_created_cases(case: Case) -> list[Case]:
+def _half_created_job_cases(case: Case) -> list[Case]:
     refs = all_jobs(case.cluster, case.state, case.ref.namespace)
     return [each for ref in refs if _is_half_created((each := replace(case, ref=ref, level=0)).job)]
 
@@ -73,7 +73,7 @@ def _half_created_cases(case: Case) -> list[Case]:
 def _quota_deadlock_finding(quota: Json, case: Case, others: Sequence[Case]) -> Finding | None:
     name, hard = quota["metadata"]["name"], hard_limits(quota)
     usage = {pod.key: Counter(amounts) for pod, amounts in usage_by_quota(case, [quota])[name].pods}
-    own, *rivals = (
+    share, *rivals = (
         _JobQuotaShare(
             each.job,
             sum((usage.get(pod.key, Counter()) for pod in each.job.bound), Counter()),
@@ -83,22 +83,22 @@ def _quota_deadlock_finding(quota: Json, case: Case, others: Sequence[Case]) -> 
     )
     # Else it is too large even alone.
     rivals = [each for each in rivals if not _lacking_resources(hard, each, [])]
-    while done := [each for each in rivals if not _lacking_resources(hard, each, [own, *rivals])]:
+    while done := [each for each in rivals if not _lacking_resources(hard, each, [share, *rivals])]:
         rivals = [each for each in rivals if each not in done]
-    if _lacking_resources(hard, own, []) or not (short := _lacking_resources(hard, own, rivals)):
+    if _lacking_resources(hard, share, []) or not (short := _lacking_resources(hard, share, rivals)):
         return None
     rivals = sorted((each for each in rivals if any(each.uses[one] for one in short)), key=_job_size_sort_key)
     staying: list[_JobQuotaShare] = []
     for each in reversed(rivals):
-        staying += [] if _lacking_resources(hard, own, [*staying, each]) else [each]
+        staying += [] if _lacking_resources(hard, share, [*staying, each]) else [each]
     resource, ref = base_resource_name(short[0]), Ref(RESOURCE_QUOTA.name, case.ref.namespace, name)
     uses, need, theirs = (
         to_quantity(resource, each[short[0]])
-        for each in (own.uses, own.need, sum((each.uses for each in rivals), Counter()))
+        for each in (share.uses, share.need, sum((each.uses for each in rivals), Counter()))
     )
     limit = f", which allows {to_quantity(resource, hard[short[0]])}, and needs {need} more"
     return deadlock_finding(
-        QuotaDeadlock.codes[0],
+        QuotaDeadlockCheck.codes[0],
         "it",
         (f" uses {uses} {short[0].removeprefix('requests.')} of ", ref, limit),
         [each.job for each in rivals],

@@ -69,7 +69,7 @@ def _pod_usages_in_namespace(case: Case) -> list[tuple[Pod, Json, dict[str, int]
 
 
 def _has_ended_for_quota(case: Case, pod: Pod) -> bool:
-    """A Pod whose deletion is overdue counts as ended. Source: Kubernetes 1.34, QuotaV1Pod.
+    """Return True if `pod` has ended, or its deletion is overdue. Source: Kubernetes 1.34, QuotaV1Pod.
 
     That adds the grace period to the deletionTimestamp, which has it already.
     """
@@ -90,7 +90,7 @@ def _pod_usages_in_scope(
 
 
 def missing_pod_quota_demands(case: Case, quotas: Mapping[str, Json]) -> list[QuotaDemand]:
-    """What the missing Pods of a job take of `quotas`, which are by name."""
+    """Return for each role how much its missing Pods take of `quotas`, which are keyed by name."""
     return [
         QuotaDemand(
             pods.role.number,

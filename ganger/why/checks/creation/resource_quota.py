@@ -35,15 +35,15 @@ from ganger.domain.workloads.read_kinds.policies import (
     RESOURCE_QUOTA,
 )
 from ganger.why.case.case import Case
-from ganger.why.checks.awaited.blocking_jobs import with_quota_user_analysis
-from ganger.why.checks.common.free_room import pods_end_one_by_one
+from ganger.why.checks.awaited.blocking_jobs import with_wait_for_quota_users
+from ganger.why.checks.common.free_room import pods_make_room_for_successors
 from ganger.why.checks.creation.quota_usage import QuotaUse, missing_pod_quota_demands, usage_by_quota
 from ganger.why.checks.creation.template_check import (
     CreationCheck,
     Objection,
     TemplateCheck,
     are_templates_readable,
-    awaits_retry_findings,
+    awaits_controller_retry_findings,
     creation_refused_finding,
     delete_policy_remedy,
     pods_to_create,
@@ -54,8 +54,8 @@ from ganger.why.counterfactuals.trials import minimal_subset
 _OBJECT_COUNT_PREFIXES: Final = ("count/", "services", "secrets", "configmaps")
 
 
-class QuotaGap(NamedTuple):
-    """`quota` allows `hard` of `name`. Of that `used` is in use, and the missing Pods take `needed`."""
+class QuotaShortage(NamedTuple):
+    """The shortage of the resource `name` in a quota: its `hard` limit, and what is `used` and `needed`."""
 
     quota: Ref
     name: str
@@ -97,9 +97,7 @@ class QuotaGap(NamedTuple):
         )
 
 
-class QuotaExceeded(CreationCheck):
-    """A ResourceQuota has too little left for the missing Pods."""
-
+class QuotaExceededCheck(CreationCheck):
     codes = (Code.CREATION_QUOTA_EXCEEDED,)
     reads = (RESOURCE_QUOTA,)
 
@@ -113,7 +111,7 @@ class QuotaExceeded(CreationCheck):
         refusal = self.reported_refusal(case)
         demands = missing_pod_quota_demands(case, quotas)
         excesses = exceeded_object_quotas((case.original or case).state, case.state, case.job, quotas)
-        if of_parts := [QuotaGap(_quota_ref(case, each.quota), *each[1:]) for each in excesses]:
+        if of_parts := [QuotaShortage(_quota_ref(case, each.quota), *each[1:]) for each in excesses]:
             yield _quota_exceeded_finding(
                 case, None, demands, quotas, usage_by_quota(case, list(quotas.values())), refusal, of_parts
             )
@@ -146,15 +144,15 @@ class QuotaExceeded(CreationCheck):
             if (is_larger or pods_to_create(case).unreadable) and _refused_pod_count(demands, quotas, uses):
                 yield _quota_exceeded_finding(case, None, demands, quotas, uses, refusal)
             else:
-                yield from awaits_retry_findings(case, refusal)
+                yield from awaits_controller_retry_findings(case, refusal)
         elif (
             refusal is not None
             and case.has_read_kind(RESOURCE_QUOTA)
             and not case.get(RESOURCE_QUOTA, refusal.name)
         ):
-            yield from awaits_retry_findings(case, refusal)
+            yield from awaits_controller_retry_findings(case, refusal)
         elif refusal is not None:
-            yield _finding_from_event(case, refusal)
+            yield _quota_finding_from_event(case, refusal)
 
 
 def _quota_has_enough_left(quota: Json, needed: Counter[str]) -> bool:
@@ -184,9 +182,9 @@ def _quota_exceeded_finding(
     quotas: Mapping[str, Json],
     uses: Mapping[str, QuotaUse],
     refusal: CreationRefusal | None,
-    of_parts: Sequence[QuotaGap] = (),
+    of_parts: Sequence[QuotaShortage] = (),
 ) -> Finding:
-    gaps = _quota_gaps(case, demands, quotas, uses, of_parts)
+    gaps = _quota_shortages(case, demands, quotas, uses, of_parts)
     users = _job_by_pod_key(case, uses)
     first, *others = gaps
     clauses = [first.shortage_clause, *(gap.shortage_clause for gap in others)]
@@ -225,7 +223,7 @@ def _quota_exceeded_finding(
     finding = replace(
         finding,
         is_used_by_others=not counts_ended_pods and frees_enough_quota(jobs),
-        never=not (case.job.bound or pods_end_one_by_one(case))
+        never=not (case.job.bound or pods_make_room_for_successors(case))
         and any(gap.needed > gap.hard for gap in gaps),
     )
     if finding.never and case.level and not of_parts:
@@ -238,7 +236,7 @@ def _quota_exceeded_finding(
         )
     if of_parts or _refused_pod_count(demands, quotas, uses, staying=True) > spare_pod_count(case.job):
         finding = (
-            with_quota_user_analysis(case, finding, jobs, frees_enough_quota)
+            with_wait_for_quota_users(case, finding, jobs, frees_enough_quota)
             if finding.is_used_by_others
             else finding
         )
@@ -252,32 +250,32 @@ def _quota_exceeded_finding(
     return replace(finding, status=Effect.WAITS, clauses=(*finding.clauses, leaving), remedies=())
 
 
-def _quota_gaps(
+def _quota_shortages(
     case: Case,
     demands: Sequence[QuotaDemand],
     quotas: Mapping[str, Json],
     uses: Mapping[str, QuotaUse],
-    of_parts: Sequence[QuotaGap],
-) -> list[QuotaGap]:
-    """Where `demands` exceed a quota, the scarcest resource first."""
+    of_parts: Sequence[QuotaShortage],
+) -> list[QuotaShortage]:
+    """Return each resource for which `demands` exceed a quota, the scarcest first."""
     gaps = list(of_parts)
     for quota, manifest in quotas.items():
         used, needed = uses[quota].total(), total_quota_demand(demands, quota)
         gaps += [
-            QuotaGap(_quota_ref(case, quota), name, hard, used[name], needed[name])
+            QuotaShortage(_quota_ref(case, quota), name, hard, used[name], needed[name])
             for name, hard in hard_limits(manifest).items()
             if needed[name] and used[name] + needed[name] > hard
         ]
     return sorted(gaps, key=lambda gap: gpus_first_key(base_resource_name(gap.name)))
 
 
-def _finding_from_event(case: Case, refusal: CreationRefusal) -> Finding:
-    hard, used, asked = (
+def _quota_finding_from_event(case: Case, refusal: CreationRefusal) -> Finding:
+    hard, used, requested = (
         parse_quota_amounts(refusal.quota_quantities(word)) for word in ("limited", "used", "requested")
     )
     quota = _quota_ref(case, refusal.name)
     clauses = tuple(
-        QuotaGap(quota, name, hard[name], used.get(name, 0), asked.get(name, 0)).shortage_clause
+        QuotaShortage(quota, name, hard[name], used.get(name, 0), requested.get(name, 0)).shortage_clause
         for name in hard
     )
     remedy = Remedy(
@@ -286,7 +284,7 @@ def _finding_from_event(case: Case, refusal: CreationRefusal) -> Finding:
     finding = creation_refused_finding(
         case, Code.CREATION_QUOTA_EXCEEDED, None, [Objection(clauses, (remedy,))], refusal
     )
-    return replace(finding, is_used_by_others=all(asked.get(name, 0) <= hard[name] for name in hard))
+    return replace(finding, is_used_by_others=all(requested.get(name, 0) <= hard[name] for name in hard))
 
 
 def _quota_ref(case: Case, name: str) -> Ref:
@@ -305,14 +303,14 @@ def _job_by_pod_key(case: Case, uses: Mapping[str, QuotaUse]) -> dict[str, Ref]:
     return users | {pod.key: case.ref for pod in case.job.pods}
 
 
-def _usage_by_job(gap: QuotaGap, use: QuotaUse, users: Mapping[str, Ref]) -> Counter[Ref]:
+def _usage_by_job(gap: QuotaShortage, use: QuotaUse, users: Mapping[str, Ref]) -> Counter[Ref]:
     shares: Counter[Ref] = Counter()
     for pod, usage in use.pods:
         shares[users[pod.key]] += usage.get(gap.name, 0)
     return +shares
 
 
-def _describe_quota_users(case: Case, gap: QuotaGap, use: QuotaUse, users: Mapping[str, Ref]) -> Phrase:
+def _describe_quota_users(case: Case, gap: QuotaShortage, use: QuotaUse, users: Mapping[str, Ref]) -> Phrase:
     shares = _usage_by_job(gap, use, users)
     order = sorted(shares, key=lambda job: (job != case.ref, -shares[job], job))
     parts: list[Phrase] = [
@@ -323,7 +321,7 @@ def _describe_quota_users(case: Case, gap: QuotaGap, use: QuotaUse, users: Mappi
     return join_first_few(parts)
 
 
-def raise_quotas_remedy(gaps: Sequence[QuotaGap]) -> Remedy:
+def raise_quotas_remedy(gaps: Sequence[QuotaShortage]) -> Remedy:
     """Return a remedy that raises every exceeded quota to the least round figure that is enough."""
     raised: dict[Ref, dict[str, str]] = {}
     for gap in gaps:
@@ -358,7 +356,7 @@ def _remove_pods_remedies(jobs: Sequence[Ref], users: Mapping[str, Ref]) -> Iter
         )
 
 
-class QuotaNeedsResources(TemplateCheck):
+class QuotaRequiresResourcesCheck(TemplateCheck):
     """A ResourceQuota limits cpu or memory, and a container does not state them."""
 
     codes = (Code.CREATION_QUOTA_NEEDS_RESOURCES,)
@@ -375,15 +373,21 @@ class QuotaNeedsResources(TemplateCheck):
                 )
 
     def objection_from_event(self, case: Case, refusal: CreationRefusal) -> Objection | None:
-        known = {each.get("name") for pods in pods_to_create(case).pods for each in containers_of(pods.spec)}
+        in_template = {
+            each.get("name") for pods in pods_to_create(case).pods for each in containers_of(pods.spec)
+        }
         added = [
-            name for name in refusal.words.get("containers", "").split(",") if name and name not in known
+            name
+            for name in refusal.words.get("containers", "").split(",")
+            if name and name not in in_template
         ]
         is_judged = are_templates_readable(case) and not added
         if case.has_read_kind(RESOURCE_QUOTA) and (is_judged or not case.get(RESOURCE_QUOTA, refusal.name)):
             return None
         who = (
-            f"container {first_few(added)}, which is added to the Pod," if added and known else "a container"
+            f"container {first_few(added)}, which is added to the Pod,"
+            if added and in_template
+            else "a container"
         )
         return _unset_resources_objection(case, refusal.name, refusal.words["what"], who)
 

@@ -35,7 +35,7 @@ class Objection(NamedTuple):
 
 
 class CreationCheck(Check):
-    """A check for jobs that lack Pods."""
+    """The base class of the checks on why the API server refuses a job's missing Pods."""
 
     def applies(self, case: Case) -> bool:
         return any(pods_to_create(case))
@@ -53,22 +53,22 @@ class TemplateCheck(CreationCheck):
         """Yield the reasons for which the objects that were read refuse `pods`."""
 
     def objection_from_event(self, case: Case, refusal: CreationRefusal) -> Objection | None:
-        """The cause by the Event, where no template shows it. None if the objects show that it is over."""
+        """Return the objection that only an Event shows; None if the objects show that it is over."""
         return None
 
     def run(self, case: Case) -> Iterator[Finding]:
         refusal, code = self.reported_refusal(case), self.codes[0]
-        found = [(pods, list(self.objections(case, pods))) for pods in pods_to_create(case).pods]
-        count = sum(pods.role.number for pods, objections in found if objections)
+        per_role = [(pods, list(self.objections(case, pods))) for pods in pods_to_create(case).pods]
+        count = sum(pods.role.number for pods, objections in per_role if objections)
         if count > spare_pod_count(case.job):
-            every = [each for _, objections in found for each in objections]
+            every = [each for _, objections in per_role for each in objections]
             agrees = refusal and refusal.name in ("", *(each.name for each in every))
             yield creation_refused_finding(case, code, count, every, refusal, agrees=agrees)
         elif refusal is not None and not count:
             if reported := self.objection_from_event(case, refusal):
                 yield creation_refused_finding(case, code, None, [reported], refusal)
             else:
-                yield from awaits_retry_findings(case, refusal)
+                yield from awaits_controller_retry_findings(case, refusal)
 
 
 def pods_to_create(case: Case) -> PendingCreation:
@@ -93,7 +93,7 @@ def creation_refused_finding(
     if len(clauses) > _MOST_CLAUSES:
         clauses[_MOST_CLAUSES - 1 :] = [(f"and {len(clauses) - _MOST_CLAUSES + 1} more reasons",)]
     remedies = {remedy.phrase: remedy for each in objections for remedy in each.remedies}
-    wake = _end_backoff_commands(case) if refusal else ()
+    wake = _trigger_reconcile_commands(case) if refusal else ()
     return Finding(
         code=code,
         status=Effect.WOULD_BLOCK if is_creation_deferred(case, refusal) else Effect.BLOCKS,
@@ -108,11 +108,13 @@ def creation_refused_finding(
     )
 
 
-def awaits_retry_findings(case: Case, refusal: CreationRefusal) -> Iterator[Finding]:
-    """The finding that the cause of `refusal` is gone, while the Pods are still missing."""
+def awaits_controller_retry_findings(case: Case, refusal: CreationRefusal) -> Iterator[Finding]:
+    """Yield a finding if the cause of `refusal` is gone, but the Pods are still missing."""
     if case.forked_at is None and case.job.missing and not is_creation_deferred(case, refusal):
         wake = Remedy(
-            kind="retry", phrase=("make its controller try at once",), commands=_end_backoff_commands(case)
+            kind="retry",
+            phrase=("make its controller try at once",),
+            commands=_trigger_reconcile_commands(case),
         )
         yield Finding(
             code=refusal.code,
@@ -127,8 +129,8 @@ def awaits_retry_findings(case: Case, refusal: CreationRefusal) -> Iterator[Find
         )
 
 
-def _end_backoff_commands(case: Case) -> tuple[str, ...]:
-    """The command that ends the backoff of its controller, if there is one."""
+def _trigger_reconcile_commands(case: Case) -> tuple[str, ...]:
+    """Return the command that ends the backoff of the job's controller, if there is one."""
     top = case.job.parts[0]
     if top.reader is None or not top.reader.retries_on_change:
         return ()
@@ -143,7 +145,7 @@ def are_templates_readable(case: Case) -> bool:
 
 
 def resubmit_remedy(case: Case, how: str, change: Callable[[dict[str, Any]], object] | None = None) -> Remedy:
-    """Submit the job again, since few kinds let a template be changed. `change` edits each spec in place."""
+    """Return the remedy to submit the job again, as few templates can change. `change` edits each spec."""
     part, paths = case.job.parts[0], [pods.role.path for pods in pods_to_create(case).pods]
     edits = () if change is None else template_edits(part, paths, lambda template: change(template["spec"]))
     phrase = ("submit ", part.ref, f" {how}")

@@ -22,7 +22,7 @@ from ganger.domain.workloads.creation.missing_pods import spare_pod_count
 from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
 from ganger.why.case.case import Case
 from ganger.why.checks.creation.limit_range import relax_bound_remedy
-from ganger.why.checks.creation.resource_quota import QuotaGap, raise_quotas_remedy
+from ganger.why.checks.creation.resource_quota import QuotaShortage, raise_quotas_remedy
 from ganger.why.checks.creation.template_check import (
     CreationCheck,
     Objection,
@@ -31,7 +31,7 @@ from ganger.why.checks.creation.template_check import (
 )
 
 
-class VolumeClaimsRefused(CreationCheck):
+class VolumeClaimsRefusedCheck(CreationCheck):
     codes = (Code.CREATION_QUOTA_EXCEEDED, Code.CREATION_LIMIT_RANGE)
 
     def run(self, case: Case) -> Iterator[Finding]:
@@ -51,12 +51,13 @@ class VolumeClaimsRefused(CreationCheck):
 
 
 def _quota_objections(case: Case, claims: Sequence[NewClaims]) -> Iterator[Objection]:
-    needed, gaps = quota_needed_by_claims(claims, spare_pod_count(case.job)), list[QuotaGap]()
+    needed, gaps = quota_needed_by_claims(claims, spare_pod_count(case.job)), list[QuotaShortage]()
     for quota in filter(is_quota_on_claims, case.objects(RESOURCE_QUOTA)):
         used = quota_used_by_claims((case.original or case).state, case.state, quota)
         ref = Ref(RESOURCE_QUOTA.name, case.ref.namespace, quota["metadata"]["name"])
         every = (
-            QuotaGap(ref, name, hard, used[name], needed[name]) for name, hard in hard_limits(quota).items()
+            QuotaShortage(ref, name, hard, used[name], needed[name])
+            for name, hard in hard_limits(quota).items()
         )
         gaps += (gap for gap in every if gap.needed and gap.used + gap.needed > gap.hard)
     if gaps:

@@ -15,14 +15,14 @@ from ganger.why.case.case import Case
 from ganger.why.checks.creation.template_check import (
     CreationCheck,
     Objection,
-    awaits_retry_findings,
+    awaits_controller_retry_findings,
     creation_refused_finding,
     pods_to_create,
     resubmit_remedy,
 )
 
 
-class RefusedByWebhook(CreationCheck):
+class RefusedByWebhookCheck(CreationCheck):
     """A webhook or an admission policy refuses a Pod. Only an Event can show that."""
 
     codes = (Code.CREATION_WEBHOOK_FAILED, Code.CREATION_WEBHOOK_DENIED, Code.CREATION_POLICY_DENIED)
@@ -49,7 +49,7 @@ class RefusedByWebhook(CreationCheck):
             return
         found = next(_webhooks_with_name(case, refusal.name), None)
         if found is None and all(map(case.has_read_kind, WEBHOOK_CONFIGURATIONS)):
-            yield from awaits_retry_findings(case, refusal)
+            yield from awaits_controller_retry_findings(case, refusal)
         else:
             yield creation_refused_finding(
                 case, refusal.code, None, [_webhook_objection(case, refusal, *found or (None, {}))], refusal
@@ -87,7 +87,7 @@ def _webhook_objection(
     return Objection((clause, *where), tuple(remedies))
 
 
-class UnknownRefusal(CreationCheck):
+class UnknownRefusalCheck(CreationCheck):
     """A refusal that ganger cannot judge: an Event in unknown words, or an unreadable template."""
 
     codes = (Code.CREATION_REFUSED, "creation.notJudged")

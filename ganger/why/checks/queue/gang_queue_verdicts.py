@@ -15,8 +15,8 @@ def is_blocked_by_gang_queue(case: Case) -> bool:
     return VolcanoQueueCheck().blocks_job(case) or KaiQueueCheck().blocks_job(case)
 
 
-def passes_gang_queue(case: Case) -> bool:
-    """Return True if, on a copy, the Queues let the job pass, and had explained its scheduler's message."""
+def passes_gang_queue_after_change(case: Case) -> bool:
+    """Return True if, on a changed copy, the Queues admit a job whose earlier refusal they explained."""
     before = case.original
     if before is None or not case.state.read_objects:
         return False

@@ -26,7 +26,7 @@ from ganger.domain.workloads.queues.gang_queues import GangQueueReader
 from ganger.domain.workloads.trimming.declaration import ReadKind
 from ganger.why.case.case import Case
 from ganger.why.case.same_cause import causes_in_messages
-from ganger.why.checks.awaited.blocking_jobs import MAX_EXAMINED_JOBS, with_quota_user_analysis
+from ganger.why.checks.awaited.blocking_jobs import MAX_EXAMINED_JOBS, with_wait_for_quota_users
 from ganger.why.checks.awaited.stalled_jobs import should_examine_other_jobs
 from ganger.why.checks.check import Check
 
@@ -41,7 +41,11 @@ class GangQueueCheck(Check):
 
     def applies(self, case: Case) -> bool:
         unit = case.unit
-        if unit is None or unit.reported.system is None or unit.reported.system.system != self.reader.system:
+        if (
+            unit is None
+            or unit.reported.gang_system is None
+            or unit.reported.gang_system.system != self.reader.system
+        ):
             return False
         return unit.reported.gating_system is not None or unit.entity is not None
 
@@ -49,12 +53,11 @@ class GangQueueCheck(Check):
         return case.cached(self._compute_findings, key=type(self))
 
     def blocks_job(self, case: Case) -> bool:
-        """Return True if the objects show why the job's queue gates it."""
         return self.applies(case) and any(each.is_blocking for each in self.run(case))
 
     @abstractmethod
-    def evaluate_gang(self, case: Case, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
-        """The findings for a gang whose queue exists."""
+    def findings_for_gang(self, case: Case, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
+        """Yield the findings for a gang whose queue exists."""
 
     def read_queues_and_gang(self, case: Case) -> tuple[GangQueues, QueuedGang] | None:
         """All queues, and the gang of the job. None if the gang, its queue or one above that was not read."""
@@ -74,7 +77,7 @@ class GangQueueCheck(Check):
             return []
         tree, gang = read
         found = list(self._broken_hierarchy_findings(tree, gang)) or list(
-            self.evaluate_gang(case, tree, gang)
+            self.findings_for_gang(case, tree, gang)
         )
         agrees = CauseKind.QUOTA in causes_in_messages(unit.reported.messages) or None
         return [
@@ -155,7 +158,7 @@ class GangQueueCheck(Check):
                     )
                 )
                 remedies[:0] = self._delete_abandoned_remedies(others, lacking)
-            found = Finding(
+            finding = Finding(
                 code=Code.QUEUE_OVER_LIMIT,
                 status=Effect.BLOCKS,
                 summary=(f"{self.reader.system} keeps it waiting",),
@@ -164,12 +167,12 @@ class GangQueueCheck(Check):
                 is_used_by_others=lacking <= sum(amount for each, amount in others if not each.is_abandoned),
                 never=over.asked > over.limit and over.rule not in (SHARE, OVERCOMMIT),
             )
-            yield _with_quota_users(case, found, others, lacking)
+            yield _with_jobs_to_wait_for(case, finding, others, lacking)
 
     def _delete_abandoned_remedies(
         self, users: Sequence[tuple[QueuedGang, int]], lacking: int
     ) -> Iterator[Remedy]:
-        """Delete as few PodGroups without Pods as free what is `lacking`. These never end by themselves."""
+        """Yield the remedy to delete just enough PodGroups without Pods, which never end by themselves."""
         refs = []
         for gang, amount in users:
             if gang.is_abandoned and lacking > 0:
@@ -198,7 +201,7 @@ class GangQueueCheck(Check):
 
 
 def merge_raise_remedies(raises: Sequence[Remedy]) -> Remedy:
-    """The `raises` of several limits as one remedy, since a gang must pass all limits."""
+    """Merge the remedies that each raise one limit into one, since a gang must pass all limits."""
     return replace(
         raises[0],
         phrase=join_phrases((each.phrase for each in raises), ", and "),
@@ -208,7 +211,7 @@ def merge_raise_remedies(raises: Sequence[Remedy]) -> Remedy:
     )
 
 
-def raise_field_remedy(
+def raise_queue_field_remedy(
     kind: ReadKind, queue: str, path: tuple[str, ...], before: object, after: object
 ) -> Remedy:
     from ganger.why.checks.queue.kueue.remedies import set_fields_remedy
@@ -221,7 +224,7 @@ def raise_field_remedy(
     )
 
 
-def _with_quota_users(
+def _with_jobs_to_wait_for(
     case: Case, finding: Finding, users: Sequence[tuple[QueuedGang, int]], lacking: int
 ) -> Finding:
     """Return `finding` with the jobs to wait for, and the stalled jobs that use the quota."""
@@ -235,7 +238,7 @@ def _with_quota_users(
             used[case.job_of(case.state.pods[pod])] += amount
         elif not gang.is_abandoned:
             used[Ref.parse(gang.job)] += amount
-    return with_quota_user_analysis(
+    return with_wait_for_quota_users(
         case, finding, list(used), lambda ended: sum(used[job] for job in ended) >= lacking
     )
 

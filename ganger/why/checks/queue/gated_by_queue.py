@@ -16,18 +16,18 @@ from ganger.domain.workloads.gang_systems.missing_quota import (
 )
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
-from ganger.why.case.kueue.stored import stored_workload
+from ganger.why.case.kueue.stored import stored_workload_manifest
 from ganger.why.case.same_cause import causes_in_messages
 from ganger.why.case.scheduling_unit import SchedulingUnit
 from ganger.why.checks.check import Check
 from ganger.why.checks.queue.gang_queue_verdicts import (
     borrowing_queue_clauses,
     is_blocked_by_gang_queue,
-    passes_gang_queue,
+    passes_gang_queue_after_change,
 )
 
 
-class GatedByQueue(Check):
+class QueueMessageCheck(Check):
     codes = (
         Code.QUEUE_QUOTA_EXCEEDED,
         Code.QUEUE_DEACTIVATED,
@@ -42,40 +42,42 @@ class GatedByQueue(Check):
             unit is None
             or unit.is_scheduled_by_ganger
             or is_blocked_by_gang_queue(case)
-            or passes_gang_queue(case)
+            or passes_gang_queue_after_change(case)
         ):
             return
         if (queued := queued_workload(case)) is not None and queued.is_explained_by_model:
             return
         if (
-            unit.reported.blames_queue_or_cluster
-            and unit.reported.system is not None
+            unit.reported.reports_volcano_queue_quota
+            and unit.reported.gang_system is not None
             and not unit.reported.admitted
         ):
-            yield _quota_or_capacity_finding(unit, unit.reported.system)
+            yield _quota_or_capacity_finding(unit, unit.reported.gang_system)
         elif unit.reported.gating_system is not None:
-            yield _gated_finding(case, unit, unit.reported.gating_system)
-        elif unit.entity is not None and unit.reported.system is not None and _message_blames_quota(unit):
-            yield _over_quota_finding(unit, unit.reported.system)
+            yield _gated_by_queue_finding(case, unit, unit.reported.gating_system)
+        elif (
+            unit.entity is not None and unit.reported.gang_system is not None and _message_blames_quota(unit)
+        ):
+            yield _over_quota_finding(unit, unit.reported.gang_system)
 
 
-def _gated_finding(case: Case, unit: SchedulingUnit, system: GangSystemAdapter) -> Finding:
+def _gated_by_queue_finding(case: Case, unit: SchedulingUnit, system: GangSystemAdapter) -> Finding:
     name, group, refusal = system.system, unit.group, unit.reported.last_refusal
     if unit.reported.admitted:
-        if (outside := _partial_slice_finding(case, unit)) is not None:
+        if (outside := _incomplete_slice_finding(case, unit)) is not None:
             return outside
         released = f"it is admitted, but {name} has not released its Pods yet"
-        return _queue_finding(unit, system, Code.QUEUE_NOT_RELEASED, released, Effect.WAITS)
+        return _waits_in_queue_finding(unit, system, Code.QUEUE_NOT_RELEASED, released, Effect.WAITS)
     if (
         group is not None
         and refusal is not None
         and (to_do := system.reactivation_advice(group.name, refusal.words.reason))
     ):
-        return _queue_finding(unit, system, Code.QUEUE_DEACTIVATED, to_do)
+        return _waits_in_queue_finding(unit, system, Code.QUEUE_DEACTIVATED, to_do)
     if _message_blames_quota(unit):
         return _over_quota_finding(unit, system)
     if unit.reported.waits_for_capacity:
-        found = _queue_finding(
+        found = _waits_in_queue_finding(
             unit,
             system,
             "queue.notAdmitted",
@@ -89,19 +91,19 @@ def _gated_finding(case: Case, unit: SchedulingUnit, system: GangSystemAdapter) 
     if (quorum := unit.logged_analysis.quorum) is not None and 0 < quorum.created < quorum.min_count:
         why = f"{quorum.created} of {quorum.min_count} Pods exist, and {name} waits for all of them"
         return replace(
-            _queue_finding(unit, system, "queue.notAdmitted", why), summary=("it has too few Pods",)
+            _waits_in_queue_finding(unit, system, "queue.notAdmitted", why), summary=("it has too few Pods",)
         )
     if unit.is_fork and system.schedules and not _last_refusal_message(unit):
-        return _queue_finding(unit, system, Code.QUEUE_NOT_JUDGED, why, Effect.UNKNOWN)
-    return replace(_queue_finding(unit, system, "queue.notAdmitted", why), is_used_by_others=None)
+        return _waits_in_queue_finding(unit, system, Code.QUEUE_NOT_JUDGED, why, Effect.UNKNOWN)
+    return replace(_waits_in_queue_finding(unit, system, "queue.notAdmitted", why), is_used_by_others=None)
 
 
-def _partial_slice_finding(case: Case, unit: SchedulingUnit) -> Finding | None:
+def _incomplete_slice_finding(case: Case, unit: SchedulingUnit) -> Finding | None:
     """Return a finding if the remainder of a pod set stays gated, since Kueue places whole slices only.
 
     Source: Kueue, pkg/cache/scheduler/tas_flavor_snapshot.go (`count / sliceSize`).
     """
-    for pod_set in (stored_workload(case) or {}).get("spec", {}).get("podSets", ()):
+    for pod_set in (stored_workload_manifest(case) or {}).get("spec", {}).get("podSets", ()):
         request, count = pod_set.get("topologyRequest", {}), pod_set.get("count", 1)
         size = request.get("podSetSliceSize") if request.get("podSetSliceRequiredTopology") else None
         if not (isinstance(size, int) and isinstance(count, int) and size > 0):
@@ -147,7 +149,7 @@ def _quota_or_capacity_finding(unit: SchedulingUnit, system: GangSystemAdapter) 
 
 
 def _over_quota_finding(unit: SchedulingUnit, system: GangSystemAdapter) -> Finding:
-    found = _queue_finding(
+    found = _waits_in_queue_finding(
         unit, system, Code.QUEUE_QUOTA_EXCEEDED, f"{system.system} says that its queue lacks quota"
     )
     if not (lacking := parse_missing_quota(_last_refusal_message(unit))):
@@ -161,7 +163,7 @@ def _over_quota_finding(unit: SchedulingUnit, system: GangSystemAdapter) -> Find
     )
 
 
-def _queue_finding(
+def _waits_in_queue_finding(
     unit: SchedulingUnit, system: GangSystemAdapter, code: str, why: str, status: Effect = Effect.BLOCKS
 ) -> Finding:
     return Finding(

@@ -41,7 +41,7 @@ from ganger.why.checks.queue.gang_queues import (
     amount_text,
     merge_raise_remedies,
     queue_ref,
-    raise_field_remedy,
+    raise_queue_field_remedy,
 )
 
 
@@ -50,14 +50,18 @@ class KaiQueueCheck(GangQueueCheck):
     reader = KAI_QUEUES
     reads = (KAI_QUEUES.queue_kind,)
 
-    def evaluate_gang(self, case: Case, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
+    def findings_for_gang(self, case: Case, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
         refusal = case.unit and case.unit.reported.last_refusal
         if refusal and NO_QUEUE in refusal.words.reason:  # without shards, the label means nothing
             yield from self._node_pool_mismatch_findings(tree, gang)
         yield from self.non_leaf_queue_findings(tree, gang)
         if overruns := exceeded_kai_limits(tree, gang):
             yield from self.over_limit_findings(case, tree, gang, overruns)
-        elif case.unit and case.unit.standing is SchedulingState.REFUSED and not tree.children(gang.queue):
+        elif (
+            case.unit
+            and case.unit.scheduling_state is SchedulingState.REFUSED
+            and not tree.children(gang.queue)
+        ):
             yield from ReclaimAnalysis(case, tree, gang).findings()
 
     def _node_pool_mismatch_findings(self, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
@@ -87,7 +91,9 @@ class KaiQueueCheck(GangQueueCheck):
     ) -> Iterator[Remedy]:
         reclaim = ReclaimAnalysis(case, tree, gang)
         alike = (each for each in exceeded_kai_limits(tree, gang) if each.rule == over.rule)
-        yield reclaim.raise_bound_remedy(over.rule, [(o.queue, o.resource, o.used + o.asked) for o in alike])
+        yield reclaim.raise_quota_or_limit_remedy(
+            over.rule, [(o.queue, o.resource, o.used + o.asked) for o in alike]
+        )
         yield from reclaim.smaller_gang_remedies()
         if over.rule == QUOTA:
             how = f"set preemptibility, or leave it out and use a priority below {NOT_PREEMPTIBLE_FROM}"
@@ -103,7 +109,7 @@ def _describe_pool_label(pool: str) -> str:
 
 @dataclasses.dataclass(frozen=True)
 class ReclaimAnalysis:
-    """KAI's reclaim for `gang` in `tree`, which are those of `case`, or the result of a change."""
+    """Determines which Pods KAI would evict for `gang`, or why none. `is_changed`: after a remedy."""
 
     case: Case
     tree: GangQueues
@@ -139,7 +145,7 @@ class ReclaimAnalysis:
         short = [name for name, amount in self._cluster_shortage.items() if amount > 0]
         return min(short or self.gang.step, key=gpus_first_key, default="")
 
-    def _fits_without(self, victims: Sequence[KaiVictim]) -> bool:
+    def _fits_without_victims(self, victims: Sequence[KaiVictim]) -> bool:
         freed = sum_by_resource(each.amounts for each in victims)
         if any(amount > freed.get(name, 0) for name, amount in self._cluster_shortage.items()):
             return False
@@ -150,13 +156,15 @@ class ReclaimAnalysis:
     def _first_sufficient_victims(self, victims: Iterable[KaiVictim]) -> list[KaiVictim] | None:
         """The first of `victims` that make room; None if all of them do not. Few are enough as a rule."""
         every, most = list(victims), 1
-        while not self._fits_without(every[:most]):
+        while not self._fits_without_victims(every[:most]):
             if most >= len(every):
                 return None
             most *= 4
-        return every[: bisect_left(range(most), True, key=lambda some: self._fits_without(every[:some]))]
+        return every[
+            : bisect_left(range(most), True, key=lambda some: self._fits_without_victims(every[:some]))
+        ]
 
-    def victims_at(self, at: int) -> list[KaiVictim] | None:
+    def victims_at_time(self, at: int) -> list[KaiVictim] | None:
         """Return what KAI would evict `at` a time to start the gang; None if it may not evict enough."""
         free = [each for each in self._victim_candidates if max(each.until, self.gang.delayed_until) <= at]
         others = () if self.shares.doubts else reclaimable_victims(self.tree, self.shares, self.gang, free)
@@ -171,24 +179,26 @@ class ReclaimAnalysis:
         """Return why KAI reclaims nothing. Where all jobs are asked about, equal gangs share the answer."""
         case, gang = self.case, self.gang
         if case.shared is None:
-            return list(self._compute_findings())
+            return list(self._compute_no_reclaim_findings())
         shapes = tuple(case.state.pods[key].spec.shape for key in gang.needed)
         alike = (gang.queue, gang.priority, gang.delayed_until, shapes, *gang.step.items())
         stamp = (case.state.position, case.now)
         return case.state.cached(
-            (Code.QUEUE_NO_RECLAIM, alike), stamp, lambda: list(self._compute_findings())
+            (Code.QUEUE_NO_RECLAIM, alike), stamp, lambda: list(self._compute_no_reclaim_findings())
         )
 
-    def _compute_findings(self) -> Iterator[Finding]:
+    def _compute_no_reclaim_findings(self) -> Iterator[Finding]:
         """Yield nothing if the gang has room, or would have none even without all preemptible jobs."""
-        if self._fits_without(()) or not (self.tree.problems or self._fits_without(self._victim_candidates)):
+        if self._fits_without_victims(()) or not (
+            self.tree.problems or self._fits_without_victims(self._victim_candidates)
+        ):
             return
-        if now := self.victims_at(self.case.now):
+        if now := self.victims_at_time(self.case.now):
             may = ("by its default rules KAI may evict ", *_list_victim_jobs(now))
             yield _unknown_reclaim_finding(
                 (*may, "; time-based fair share or its configuration may forbid that")
             )
-        elif later := self.victims_at(LATEST):
+        elif later := self.victims_at_time(LATEST):
             yield self._delayed_reclaim_finding(later)
         elif self.shares.doubts:
             yield _unknown_reclaim_finding((self.shares.doubts[0],))
@@ -207,10 +217,10 @@ class ReclaimAnalysis:
             )
             until = max(until, end)
         wait = Remedy(kind="wait", phrase=(f"wait until {rfc3339(until)}",))
-        remedies = [_with_evictions(wait, victims)]
+        remedies = [_with_kai_victims_deleted(wait, victims)]
         if not protected:
             how = "remove its delay (the annotation kai.scheduler/preemption-delay), and submit it again"
-            remedies.append(_with_evictions(Remedy(kind="resubmit", phrase=(how,)), victims))
+            remedies.append(_with_kai_victims_deleted(Remedy(kind="resubmit", phrase=(how,)), victims))
         return _no_reclaim_finding("yet", clauses, remedies)
 
     def _fair_share_findings(self, others: Sequence[KaiVictim]) -> Iterator[Finding]:
@@ -252,16 +262,16 @@ class ReclaimAnalysis:
         return queue_ref(queue), f" uses {used} with a share of {share}"
 
     def _raise_quota_remedies(self) -> Iterator[Remedy]:
-        """A quota that covers the gang, in as few queues from its own upwards as let it reclaim."""
+        """Yield a remedy that raises the quota of the fewest queues, from its own up, that let it reclaim."""
         raised: list[tuple[str, str, int]] = []
         for queue in self.tree.path_to_root(self.gang.queue):
             overruns = self.tree.find_exceeded_limits(queue, QUOTA, queue.quota, self.gang.step)
             raised += ((queue.name, each.resource, each.used + each.asked) for each in overruns)
-            if raised and (remedy := self.raise_bound_remedy(QUOTA, raised)).evicts:
+            if raised and (remedy := self.raise_quota_or_limit_remedy(QUOTA, raised)).evicts:
                 yield remedy
                 return
 
-    def raise_bound_remedy(self, field: str, amounts: Sequence[tuple[str, str, int]]) -> Remedy:
+    def raise_quota_or_limit_remedy(self, field: str, amounts: Sequence[tuple[str, str, int]]) -> Remedy:
         """Raise the `quota` or the `limit` to `amounts`, each with its queue and resource."""
         queues, parts = dict(self.tree.queues), []
         for name, resource, amount in amounts:
@@ -271,10 +281,12 @@ class ReclaimAnalysis:
             bounds = {**bounds, resource: amount}
             queues[name] = queue._replace(quota=bounds) if field == QUOTA else queue._replace(limit=bounds)
             parts.append(
-                raise_field_remedy(KAI_QUEUE, name, ("spec", "resources", resource, field), before, after)
+                raise_queue_field_remedy(
+                    KAI_QUEUE, name, ("spec", "resources", resource, field), before, after
+                )
             )
         remedy = merge_raise_remedies(parts)
-        return _with_evictions(
+        return _with_kai_victims_deleted(
             remedy, self._victims_after_change(dataclasses.replace(self.tree, queues=queues), self.gang) or ()
         )
 
@@ -302,7 +314,7 @@ class ReclaimAnalysis:
             where = f"the annotation {KAI_MINIMUM}" if case.ref.kind == "Job" else "its minimum"
             phrase = (*remedy.phrase[:3], f", and {where} too, and submit it again")
             remedy = replace(remedy, phrase=phrase, commands=())
-        yield _with_evictions(
+        yield _with_kai_victims_deleted(
             replace(remedy, edits=(edit, *remedy.edits)), self._victims_for_gang_size(size) or ()
         )
 
@@ -317,11 +329,11 @@ class ReclaimAnalysis:
         tree = dataclasses.replace(tree, gangs={**tree.gangs, gang.uid: gang})
         if self.case.shared or self.case.original or exceeded_kai_limits(tree, gang):
             return None  # no remedy is tested for all jobs at once, or on a copy
-        return ReclaimAnalysis(self.case, tree, gang, is_changed=True).victims_at(self.case.now)
+        return ReclaimAnalysis(self.case, tree, gang, is_changed=True).victims_at_time(self.case.now)
 
 
-def _with_evictions(remedy: Remedy, victims: Sequence[KaiVictim]) -> Remedy:
-    """`remedy`, which is tested without the Pods that KAI evicts after it."""
+def _with_kai_victims_deleted(remedy: Remedy, victims: Sequence[KaiVictim]) -> Remedy:
+    """Add to `remedy` the evictions that KAI makes after it, so that its test includes them."""
     if not (pods := tuple(key for each in victims for key in each.pods)):
         return remedy
     edits = (*remedy.edits, *(DeleteObject("Pod", key) for key in pods))

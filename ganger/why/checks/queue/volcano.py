@@ -37,7 +37,7 @@ from ganger.why.checks.queue.gang_queues import (
     amount_text,
     merge_raise_remedies,
     queue_ref,
-    raise_field_remedy,
+    raise_queue_field_remedy,
 )
 
 
@@ -45,7 +45,7 @@ class VolcanoQueueCheck(GangQueueCheck):
     reader = VOLCANO_QUEUES
     reads = (VOLCANO_QUEUES.queue_kind,)
 
-    def evaluate_gang(self, case: Case, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
+    def findings_for_gang(self, case: Case, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
         queue = queue_ref(gang.queue)
         if (state := tree.queues[gang.queue].state) != "Open":
             command = shlex.join(("vcctl", "queue", "operate", "-a", "open", "-n", gang.queue))
@@ -63,7 +63,7 @@ class VolcanoQueueCheck(GangQueueCheck):
             for found in self.over_limit_findings(case, tree, gang, [over]):
                 yield replace(found, summary=(summary,), never=is_small)
             return
-        if not overruns and case.unit is not None and case.unit.standing is SchedulingState.FITS:
+        if not overruns and case.unit is not None and case.unit.scheduling_state is SchedulingState.FITS:
             overruns = list(exceeded_weighted_shares(tree, gang))  # without room, the share only repeats that
         if not overruns and case.unit is not None and case.unit.reported.waits_for_capacity:
             overruns = sorted(
@@ -100,7 +100,7 @@ class VolcanoQueueCheck(GangQueueCheck):
         if over.rule == CAPABILITY:
             return (f"{most} (spec.capability)",)
         if over.rule == GUARANTEES:
-            return (f"{most}: the rest is guaranteed to ", *_list_guaranteed_siblings(tree, over))
+            return (f"{most}: the rest is guaranteed to ", *_list_siblings_with_guarantee(tree, over))
         rivals = {
             each.queue
             for each in tree.gangs.values()
@@ -117,7 +117,8 @@ class VolcanoQueueCheck(GangQueueCheck):
             yield merge_raise_remedies(list(map(_raise_capability_remedy, overruns)))
         elif over.rule == GUARANTEES:
             yield Remedy(
-                kind="raiseQuota", phrase=("lower spec.guarantee of ", *_list_guaranteed_siblings(tree, over))
+                kind="raiseQuota",
+                phrase=("lower spec.guarantee of ", *_list_siblings_with_guarantee(tree, over)),
             )
         elif over.rule not in (CLUSTER, OVERCOMMIT):
             yield Remedy(kind="raiseQuota", phrase=("raise spec.weight of ", queue_ref(over.queue)))
@@ -129,7 +130,7 @@ def _cluster_size_overrun(case: Case, tree: GangQueues, gang: QueuedGang) -> Quo
     Not every configuration has this limit, so Volcano must have blamed the queue. On a copy, a plain lack
     of free nodes is left to the scheduling stage.
     """
-    if case.unit is None or not case.unit.reported.blames_queue_or_cluster:
+    if case.unit is None or not case.unit.reported.reports_volcano_queue_quota:
         return None
     over = min(
         exceeded_cluster_capacity(tree, gang), key=lambda each: gpus_first_key(each.resource), default=None
@@ -138,9 +139,9 @@ def _cluster_size_overrun(case: Case, tree: GangQueues, gang: QueuedGang) -> Quo
 
 
 def _planned_job_lacks_nodes(case: Case) -> bool:
-    from ganger.why.case.planned_pods import planned_job
+    from ganger.why.case.planned_pods import plan_job_with_all_pods
 
-    plan = planned_job(case)
+    plan = plan_job_with_all_pods(case)
     if plan.entity is None or plan.entity.gate is not None:
         return False
     attempt = plan.trial.decide(plan.entity).attempt
@@ -148,13 +149,13 @@ def _planned_job_lacks_nodes(case: Case) -> bool:
 
 
 def _with_reduced_min_resources(case: Case, gang: QueuedGang) -> QueuedGang:
-    """On a copy with a changed job, `minResources` is at most what the largest of the needed Pods request."""
+    """Cap `minResources` at what the largest needed Pods request, if the job was changed on a copy."""
     job, before = case.job, (case.original or case).job
     if job.bound or (job.missing, job.needed) == (before.missing, before.needed):
         return gang
-    from ganger.why.case.planned_pods import planned_job
+    from ganger.why.case.planned_pods import plan_job_with_all_pods
 
-    if not (shapes := [pod.spec.shape for pod in planned_job(case).pods]):
+    if not (shapes := [pod.spec.shape for pod in plan_job_with_all_pods(case).pods]):
         return gang
     needed = job.needed or len(shapes)
     minimum = {
@@ -167,13 +168,12 @@ def _with_reduced_min_resources(case: Case, gang: QueuedGang) -> QueuedGang:
 def _raise_capability_remedy(over: QuotaOverrun) -> Remedy:
     enough = round_up_to_quota_unit(over.resource, over.used + over.asked)
     before, after = (to_quantity(over.resource, each) for each in (over.limit, enough))
-    return raise_field_remedy(
+    return raise_queue_field_remedy(
         VOLCANO_QUEUES.queue_kind, over.queue, ("spec", "capability", over.resource), before, after
     )
 
 
-def _list_guaranteed_siblings(tree: GangQueues, over: QuotaOverrun) -> Phrase:
-    """The siblings of the queue that have a guarantee of the resource."""
+def _list_siblings_with_guarantee(tree: GangQueues, over: QuotaOverrun) -> Phrase:
     parent = tree.queues[over.queue].parent or ROOT
     return join_first_few(
         (queue_ref(name),)

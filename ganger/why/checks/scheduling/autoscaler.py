@@ -9,34 +9,34 @@ from ganger.domain.workloads.reporters.cluster_autoscaler import ScaleUpAnswer
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.pod_faults import PodFault, findings_from_pod_faults, untested_remedy
-from ganger.why.checks.common.program_logs import Program, read_program_log_remedy
-from ganger.why.checks.common.scale_up import SCALE_UP_TIMEOUT_US, scale_up_answers
+from ganger.why.checks.common.program_logs import ClusterComponent, read_program_log_remedy
+from ganger.why.checks.common.scale_up import SCALE_UP_TIMEOUT_US, autoscaler_replies_to_pods
 
 
-class Autoscaler(Check):
+class AutoscalerReportCheck(Check):
     codes = ("scheduling.nodeComing", Code.SCHEDULING_NO_SCALE_UP)
 
     def run(self, case: Case) -> Iterable[Finding]:
-        answers = scale_up_answers(case)
+        answers = autoscaler_replies_to_pods(case)
         if not answers or case.placement is None or case.placement.cause is None:
             return ()
         return findings_from_pod_faults(
-            case, ((pod, self._scale_up_fault(case, answer)) for pod, answer in answers)
+            case, ((pod, self._fault_from_autoscaler_reply(case, answer)) for pod, answer in answers)
         )
 
-    def _scale_up_fault(self, case: Case, answer: ScaleUpAnswer) -> PodFault:
-        who, said = answer.autoscaler, answer.said
+    def _fault_from_autoscaler_reply(self, case: Case, answer: ScaleUpAnswer) -> PodFault:
+        who, quote = answer.autoscaler, answer.said
         if answer.coming:
             late = ("the node is overdue: it has not come within 15 minutes",)
-            is_late = case.now - said.last > SCALE_UP_TIMEOUT_US
-            program = Program(who, OperatorSignature(who.lower().replace(" ", "-")))
+            is_late = case.now - quote.last > SCALE_UP_TIMEOUT_US
+            program = ClusterComponent(who, OperatorSignature(who.lower().replace(" ", "-")))
             wait = untested_remedy("wait", "wait until the new node is ready")
             return PodFault(
                 self.codes[0],
                 "must wait for a new node",
                 ((f"{who} {answer.coming}",), *([late] if is_late else [])),
                 (read_program_log_remedy(case, program),) if is_late else wait,
-                said,
+                quote,
                 Effect.WAITS,
             )
         why = "; ".join(each.why for each in answer.obstacles) or "it finds no node that would help"
@@ -48,5 +48,5 @@ class Autoscaler(Check):
             "cannot get a new node",
             ((f"{who} adds no node: {why}",),),
             tuple(Remedy(kind="scaleUp", phrase=(each,)) for each in remedies),
-            said,
+            quote,
         )

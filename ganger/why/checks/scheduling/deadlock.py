@@ -23,17 +23,17 @@ from ganger.domain.workloads.jobs.reader import is_active
 from ganger.history.lookup.jobs import job_of
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.deadlocks import SERVICE_KINDS, deadlock_finding, waits_for_remaining_pods
+from ganger.why.checks.common.deadlocks import SERVICE_KINDS, deadlock_finding, is_idle_until_all_pods_run
 from ganger.why.checks.common.free_room import FreeRoom
 from ganger.why.checks.common.pod_faults import needed_pod_count
-from ganger.why.checks.common.scale_up import scale_up_answers
+from ganger.why.checks.common.scale_up import autoscaler_replies_to_pods
 from ganger.why.checks.scheduling.unplaced_pods import describe_pending_by_role
 
 _DAEMON_SET_LABEL: Final = "pod-template-generation"
 """The label that a DaemonSet gives to its Pods."""
 
 
-class Deadlock(Check):
+class NodeDeadlockCheck(Check):
     codes = (Code.SCHEDULING_DEADLOCK,)
 
     def run(self, case: Case) -> Iterator[Finding]:
@@ -42,15 +42,21 @@ class Deadlock(Check):
             job = replace(case, ref=case.job_of(job.pending[0])).job
         if not _is_half_started(job) or _can_place_remaining_pods(FreeRoom(case.state), job):
             return
-        own = {pod.key for pod in job.pods}
+        own_keys = {pod.key for pod in job.pods}
         begun = _half_started_jobs(case.state, case)
-        others = [each for each in begun if own.isdisjoint(pod.key for pod in each.pods)]
+        others = [each for each in begun if own_keys.isdisjoint(pod.key for pod in each.pods)]
         if not others:
             return
         room = FreeRoom(case.state, is_empty=True)
-        room.subtract_pods(pod for pod in _long_running_pods(case.state, case) if pod.key not in own)
+        room.subtract_pods(
+            pod for pod in _service_and_daemon_pods(case.state, case) if pod.key not in own_keys
+        )
         stuck = _deadlocked_jobs(room, [job, *others])
-        if not stuck or stuck[0] is not job or any(answer.coming for _, answer in scale_up_answers(case)):
+        if (
+            not stuck
+            or stuck[0] is not job
+            or any(answer.coming for _, answer in autoscaler_replies_to_pods(case))
+        ):
             return
         rivals = [
             each for each in stuck[1:] if _is_blocked_by(room, job, each) and _is_blocked_by(room, each, job)
@@ -66,7 +72,7 @@ class Deadlock(Check):
             (
                 name
                 for name in requested
-                if room.count_fitting_pods(_awaited_pods(job), name) < _lacking_pod_count(job)
+                if room.count_fitting_pods(_pending_and_deferred_pods(job), name) < _lacking_pod_count(job)
             ),
             PODS,
         )
@@ -88,7 +94,7 @@ def _deferred_pod_count(job: JobView) -> int:
     return sum(role.number for role in job.missing if role.name in later)
 
 
-def _awaited_pods(job: JobView) -> list[Pod]:
+def _pending_and_deferred_pods(job: JobView) -> list[Pod]:
     """Return the pending Pods. In a job with one role, these also stand for the deferred Pods."""
     facts = job.parts[0].facts if job.parts else None
     return [
@@ -100,12 +106,14 @@ def _awaited_pods(job: JobView) -> list[Pod]:
 def _lacking_pod_count(job: JobView) -> int:
     """Count the awaited Pods that the job needs."""
     lacking = (needed_pod_count(job) or len(job.bound) + len(job.pending)) - len(job.bound)
-    awaited = len(_awaited_pods(job))
+    awaited = len(_pending_and_deferred_pods(job))
     return min(lacking, awaited) if lacking <= len(job.pending) + _deferred_pod_count(job) else lacking
 
 
 def _is_half_started(job: JobView) -> bool:
-    return waits_for_remaining_pods(job) and 0 < _lacking_pod_count(job) <= len(_awaited_pods(job))
+    return is_idle_until_all_pods_run(job) and 0 < _lacking_pod_count(job) <= len(
+        _pending_and_deferred_pods(job)
+    )
 
 
 @once_per_state
@@ -118,7 +126,7 @@ def _half_started_jobs(state: State, case: Case) -> list[JobView]:
 
 
 @once_per_state
-def _long_running_pods(state: State, case: Case) -> list[Pod]:
+def _service_and_daemon_pods(state: State, case: Case) -> list[Pod]:
     """Return the bound Pods of services and DaemonSets, except those of half-started jobs."""
     begun = {pod.key for job in _half_started_jobs(state, case) for pod in job.bound}
     return [
@@ -130,7 +138,7 @@ def _long_running_pods(state: State, case: Case) -> list[Pod]:
 
 
 def _can_place_remaining_pods(room: FreeRoom, job: JobView) -> bool:
-    return room.count_fitting_pods(_awaited_pods(job)) >= _lacking_pod_count(job)
+    return room.count_fitting_pods(_pending_and_deferred_pods(job)) >= _lacking_pod_count(job)
 
 
 def _deadlocked_jobs(room: FreeRoom, jobs: list[JobView]) -> list[JobView]:
@@ -151,7 +159,9 @@ def _is_blocked_by(room: FreeRoom, job: JobView, other: JobView) -> bool:
     }
     wanted = {name for pod in job.pending for name, _ in pod.spec.shape.requests}
     short = {
-        name for name in wanted if room.count_fitting_pods(_awaited_pods(job), name) < _lacking_pod_count(job)
+        name
+        for name in wanted
+        if room.count_fitting_pods(_pending_and_deferred_pods(job), name) < _lacking_pod_count(job)
     } or wanted
     return any(pod.node in nodes and any(map(pod.spec.shape.requested, short)) for pod in other.bound)
 

@@ -15,7 +15,7 @@ from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 from ganger.why.checks.binding.kai_binder import kai_last_start_time, kai_pod_groups
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.pod_faults import untested_remedy
-from ganger.why.checks.scheduling.unplaced_pods import cause_clauses
+from ganger.why.checks.scheduling.unplaced_pods import refusal_cause_clauses
 from ganger.why.checks.started import enough_pods_are_bound
 
 _ACTIONS: Final = {
@@ -26,7 +26,7 @@ _ACTIONS: Final = {
 }
 
 
-class WithheldPreemption(Check):
+class WithheldPreemptionCheck(Check):
     """The job has victims, but evicts none: its preemption is paused, or its binding would then fail."""
 
     codes = (Code.SCHEDULING_PREEMPTION_PAUSED, Code.SCHEDULING_WOULD_NOT_BIND)
@@ -67,16 +67,21 @@ def _preemption_pause_end(case: Case) -> str | None:
 
 def _preemption_message(case: Case) -> str:
     """Return the scheduler's message on the job's preemption: from its store, or else the conditions."""
-    if (unit := case.unit) is None or unit.standing not in (SchedulingState.REFUSED, SchedulingState.FITS):
+    if (unit := case.unit) is None or unit.scheduling_state not in (
+        SchedulingState.REFUSED,
+        SchedulingState.FITS,
+    ):
         return ""
     if case.state.is_observe_only:
         return "\n".join(unit.reported.messages)
-    found = unit.analysis.preemption if unit.standing is SchedulingState.REFUSED else None
+    found = unit.analysis.preemption if unit.scheduling_state is SchedulingState.REFUSED else None
     return "" if found is None else found.outcome
 
 
 def _preemption_paused_finding(unit: SchedulingUnit, until: str) -> Finding:
-    lacks = cause_clauses(unit.analysis)[:1] if unit.standing is SchedulingState.REFUSED else ()
+    lacks = (
+        refusal_cause_clauses(unit.analysis)[:1] if unit.scheduling_state is SchedulingState.REFUSED else ()
+    )
     look = "find out what takes the freed nodes; if it is another scheduler, keep its Pods off with a taint"
     return Finding(
         code=Code.SCHEDULING_PREEMPTION_PAUSED,
@@ -93,7 +98,7 @@ def _preemption_paused_finding(unit: SchedulingUnit, until: str) -> Finding:
     )
 
 
-class KaiEviction(Check):
+class EvictedByKaiCheck(Check):
     """KAI has evicted the Pods of a job, and the job has not started again.
 
     KAI deletes Pods without a condition. Only the Event Evict of their PodGroup reports why, and for which

@@ -29,10 +29,10 @@ from ganger.why.checks.common.node_health import kubelet_reported_fault
 from ganger.why.checks.common.pod_faults import untested_remedy
 from ganger.why.checks.scheduling.evictions import is_preemption_paused
 from ganger.why.checks.scheduling.reserved_for_others import (
-    entity_fits_in_usage,
+    entity_fits_with_node_usage,
+    entity_refused_by_gpu_policy,
+    node_usage_without_reservations,
     nodes_avoided_by_job,
-    refused_entity,
-    usage_without_reservations,
 )
 from ganger.why.checks.scheduling.unplaced_pods import pods_summary_phrase
 from ganger.why.trial.trial import Trial
@@ -42,7 +42,7 @@ _REFUSES: Final = "scheduling.nodeRefuses"
 _MAX_NODES_DESCRIBED: Final = 2
 
 
-class AvoidedNodes(Check):
+class AvoidedNodesCheck(Check):
     """Under the policy `gpu`: nodes have refused Pods, so the job skips these nodes or tries them last."""
 
     codes = (_AVOIDED, _REFUSES)
@@ -62,26 +62,26 @@ def waits_for_avoided_nodes(case: Case) -> bool:
     """Whether the avoided nodes are the cause, so that the answer must not blame a lack of capacity."""
     if (unit := case.unit) is not None and unit.reported.mentions_avoided_nodes:
         return unit.starts_only_in_dry_run and not unit.reported.withholds_preemption
-    state, entity = case.state, refused_entity(case)
+    state, entity = case.state, entity_refused_by_gpu_policy(case)
     if entity is None or not (avoided := case.cached(nodes_avoided_by_job)):
         return False
     # The job cannot do without these nodes.
     if fits_without_other_jobs(case) and not fits_without_other_jobs(case, avoided):
         return True
     # The job would start or preempt if ganger forgot the refusals.
-    forgetful = _state_without_refusals(state)
+    forgetful = _state_without_node_refusals(state)
     decision = Trial(case.cluster, forgetful, case.now).decide(forgetful.queue.entities[entity.name])
     if decision.bindings or (decision.attempt.victims and not is_preemption_paused(case)):
         return True
     # Reservations are in its way too, but their end would not be enough.
     free = usage_with_nominated(state, entity.priority, pods_to_try(state, entity))
-    return entity_fits_in_usage(state, entity, free) and not entity_fits_in_usage(
-        state, entity, usage_without_reservations(case, entity)
+    return entity_fits_with_node_usage(state, entity, free) and not entity_fits_with_node_usage(
+        state, entity, node_usage_without_reservations(case, entity)
     )
 
 
 @once_per_state
-def _state_without_refusals(state: State) -> State:
+def _state_without_node_refusals(state: State) -> State:
     other = state.fork()
     setbacks = other.gpu.setbacks
     setbacks.refusals, setbacks.device_errors, setbacks.preemptions = {}, {}, {}
@@ -103,7 +103,7 @@ def _avoided_nodes_finding(case: Case, avoided: Mapping[str, NodeRefusal | Devic
     return Finding(
         code=_AVOIDED,
         status=Effect.BLOCKS if is_cause else Effect.WAITS,
-        summary=_cannot_use_summary(case, which) if is_cause else (f"it avoids {which}",),
+        summary=_cannot_use_nodes_summary(case, which) if is_cause else (f"it avoids {which}",),
         clauses=tuple(clauses),
         objects=tuple(Ref("Node", "", node) for node in nodes[:_MAX_NODES_DESCRIBED]),
         remedies=_inspect_node_remedies(case, nodes[0], avoided[nodes[0]]),
@@ -111,12 +111,12 @@ def _avoided_nodes_finding(case: Case, avoided: Mapping[str, NodeRefusal | Devic
     )
 
 
-def _cannot_use_summary(case: Case, which: str) -> Phrase:
+def _cannot_use_nodes_summary(case: Case, which: str) -> Phrase:
     return pods_summary_phrase(case, len(case.job.pending), f"cannot use {which}", f"cannot use {which}")
 
 
 def _node_refusals_of_job(case: Case) -> list[NodeRefusal]:
-    """The refusals of the job, the oldest first."""
+    """Return the cases in which a kubelet or a binding refused the job's Pods, the oldest first."""
     state = case.state
     names = {job_subject_of(state, pod) for pod in case.job.pods} if state.gpu.setbacks.refusals else ()
     found = (each for name in names for each in state.gpu.setbacks.refusals.get(name, ()))
@@ -154,7 +154,7 @@ def _reported_avoidance_finding(case: Case, unit: SchedulingUnit) -> Finding:
     return Finding(
         code=_AVOIDED,
         status=Effect.BLOCKS if is_cause else Effect.WAITS,
-        summary=_cannot_use_summary(case, which) if is_cause else (f"ganger schedule avoids {which}",),
+        summary=_cannot_use_nodes_summary(case, which) if is_cause else (f"ganger schedule avoids {which}",),
         clauses=(
             ("a kubelet has rejected Pods, or a binding was refused, so such a node counts as full",),
             ("`ganger why` on the store of ganger schedule names the nodes",),
@@ -172,7 +172,9 @@ def _reported_avoidance_finding(case: Case, unit: SchedulingUnit) -> Finding:
 def _node_tried_last_findings(case: Case) -> Iterator[Finding]:
     """Yield a finding if the job skips no node, but waits after a node or a binding has refused it."""
     refusals = case.cached(_node_refusals_of_job)
-    if not refusals or not (refused_entity(case) or any(map(was_binding_refused, case.job.pending))):
+    if not refusals or not (
+        entity_refused_by_gpu_policy(case) or any(map(was_binding_refused, case.job.pending))
+    ):
         return
     last = refusals[-1]
     clauses: list[Phrase] = [(describe_node_rejection(last),), *_refused_binding_clauses(case)]
@@ -188,7 +190,7 @@ def _node_tried_last_findings(case: Case) -> Iterator[Finding]:
     )
 
 
-class FailingNodes(Check):
+class UnhealthyNodeTaintCheck(Check):
     """Taints exclude the Pods from nodes, and the conditions of these nodes explain the taints."""
 
     codes = ("scheduling.nodeFails",)

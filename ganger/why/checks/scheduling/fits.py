@@ -19,8 +19,8 @@ from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 from ganger.why.checks.binding.kai_binder import waits_for_kai_binder
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.program_logs import (
+    component_for_stage,
     if_it_lasts_prefix,
-    program_for_stage,
     read_program_log_remedy,
     time_without_progress_us,
 )
@@ -28,7 +28,7 @@ from ganger.why.checks.queue.gang_queue_verdicts import is_blocked_by_gang_queue
 from ganger.why.checks.scheduling.unplaced_pods import pods_summary_phrase
 
 
-class FitsOrNotJudged(Check):
+class FitsOrCannotTellCheck(Check):
     codes = (
         "scheduling.fitsNow",
         Code.SCHEDULING_FITS,
@@ -44,14 +44,19 @@ class FitsOrNotJudged(Check):
             return
         if unit.lacks_needed_member:
             yield _needed_member_finding(unit)
-        elif unit.standing is SchedulingState.FITS:
+        elif unit.scheduling_state is SchedulingState.FITS:
             is_led = case.state.policy is None and unit.group is not None and unit.group.followers
             is_untried = is_led or (case.job.missing and unit.reported.awaits_members)
             if not (is_untried or unit.reported.mentions_ganger_only_rule or is_blocked_by_gang_queue(case)):
                 yield _fits_but_unbound_finding(case, unit)
-        elif unit.standing is SchedulingState.UNKNOWN and unit.dry_run.unread_input is not None:
-            yield _cannot_tell_finding(case, unit, unit.dry_run.unread_input)
-        elif unit.standing is SchedulingState.REFUSED and (doubt := _doubt_about_refusal(unit)) is not None:
+        elif (
+            unit.scheduling_state is SchedulingState.UNKNOWN and unit.dry_run.unread_input_reason is not None
+        ):
+            yield _cannot_tell_finding(case, unit, unit.dry_run.unread_input_reason)
+        elif (
+            unit.scheduling_state is SchedulingState.REFUSED
+            and (doubt := _reason_to_doubt_refusal(unit)) is not None
+        ):
             yield _cannot_tell_finding(case, unit, doubt)
 
 
@@ -73,7 +78,7 @@ def _fits_but_unbound_finding(case: Case, unit: SchedulingUnit) -> Finding:
     """Return the finding for Pods that ganger would start, but their scheduler refused or has not retried."""
     assert unit.dry_run.opinion is not None
     room, number, agrees = (
-        unit.dry_run.opinion.room_text,
+        unit.dry_run.opinion.fitting_pods_text,
         len(case.job.pending),
         unit.dry_run.agrees_with_scheduler,
     )
@@ -89,9 +94,9 @@ def _fits_but_unbound_finding(case: Case, unit: SchedulingUnit) -> Finding:
         return _scheduler_error_finding(case, said, room)
     if awaited := unit.dry_run.opinion.awaited_claim_text:
         code, clauses, agrees = Code.SCHEDULING_NODES_CHOSEN, [f"{room}, but {awaited}"], agrees or None
-    elif (doubt := _doubt_about_fit(unit, room)) is not None:
+    elif (doubt := _reason_to_doubt_fit(unit, room)) is not None:
         return _cannot_tell_finding(
-            case, unit, doubt, agrees=None if unit.dry_run.unread_fields else agrees or None
+            case, unit, doubt, agrees=None if unit.dry_run.unmodelled_fields_reason else agrees or None
         )
     elif unit.dry_run.refuses_at_refusal_time:
         code = "scheduling.fitsNow"
@@ -116,7 +121,7 @@ def _failed_to_bind(pod: Pod) -> bool:
 def _scheduler_error_finding(case: Case, said: Quoted, room: str) -> Finding:
     """Return the finding for an error of the scheduler. It tries again, so a new error may pass."""
     log = read_program_log_remedy(
-        case, program_for_stage(case, Stage.SCHEDULING), if_it_lasts_prefix(case, said)
+        case, component_for_stage(case, Stage.SCHEDULING), if_it_lasts_prefix(case, said)
     )
     return Finding(
         code=Code.SCHEDULING_ERROR,
@@ -130,7 +135,7 @@ def _scheduler_error_finding(case: Case, said: Quoted, room: str) -> Finding:
     )
 
 
-def _doubt_about_fit(unit: SchedulingUnit, room: str) -> UnknownReason | None:
+def _reason_to_doubt_fit(unit: SchedulingUnit, room: str) -> UnknownReason | None:
     state, pods, reasons = unit.state, unit.pods, unit.reported.unjudged_reasons
     if not state.is_observe_only:
         return None
@@ -149,7 +154,7 @@ def _doubt_about_fit(unit: SchedulingUnit, room: str) -> UnknownReason | None:
         f"{room} by the rules that ganger models",
         f". {describe_unread_kinds(state, unread)}" if unread else "",
     )
-    if fields := unit.dry_run.unread_fields:
+    if fields := unit.dry_run.unmodelled_fields_reason:
         return UnknownReason(f"{fits}, but {fields.text}{to_read}", (*fields.names, *names))
     if reasons:
         names = tuple(dict.fromkeys((kind_of_reason(reasons[0]).value, *names)))
@@ -158,12 +163,12 @@ def _doubt_about_fit(unit: SchedulingUnit, room: str) -> UnknownReason | None:
     return UnknownReason(f"{fits}, but {may_decide_clause(names)}{to_read}", names) if names else None
 
 
-def _doubt_about_refusal(unit: SchedulingUnit) -> UnknownReason | None:
+def _reason_to_doubt_refusal(unit: SchedulingUnit) -> UnknownReason | None:
     if not unit.state.is_observe_only:
         return None
     if (nodes := unread_nodes(unit.cluster, unit.state)) is not None:
         return UnknownReason(nodes.text, (UNREAD_NODES,))
-    if unlisted := unit.reported.left_to_extender:
+    if unlisted := unit.reported.resources_left_to_extender:
         text = f"an extender of {unit.scheduler} seems to manage {first_few(unlisted)}, which no node lists"
         return UnknownReason(f"{text}; ganger cannot see what is free of that", (CauseKind.PLUGIN.value,))
     if not unit.dry_run.agrees_with_scheduler and CauseKind.PLUGIN in map(
@@ -178,7 +183,7 @@ def _cannot_tell_finding(
     case: Case, unit: SchedulingUnit, doubt: UnknownReason, *, agrees: bool | None = None
 ) -> Finding:
     pods = pods_summary_phrase(case, len(case.job.pending), "has no node", "have no node")
-    is_untried = unit.reported.refusal is None and unit.standing is SchedulingState.FITS
+    is_untried = unit.reported.refusal is None and unit.scheduling_state is SchedulingState.FITS
     return Finding(
         code=Code.SCHEDULING_NOT_JUDGED,
         status=Effect.UNKNOWN,

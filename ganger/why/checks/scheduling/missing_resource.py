@@ -27,7 +27,7 @@ from ganger.why.checks.common.node_health import (
     running_device_plugin_pod,
 )
 from ganger.why.checks.common.pod_faults import describe_pod_count, untested_remedy
-from ganger.why.checks.common.scale_up import scale_up_answers
+from ganger.why.checks.common.scale_up import autoscaler_replies_to_pods
 from ganger.why.checks.scheduling.evictions import is_preemption_withheld
 from ganger.why.checks.scheduling.unplaced_pods import (
     change_pod_spec_remedy,
@@ -55,7 +55,7 @@ class _ResourceFault(NamedTuple):
     remedies: tuple[Remedy, ...]
 
 
-class MissingResource(Check):
+class MissingResourceCheck(Check):
     """A resource that is not merely busy: its devices are unhealthy, or no node has it at all."""
 
     codes = (
@@ -68,7 +68,7 @@ class MissingResource(Check):
     def run(self, case: Case) -> Iterator[Finding]:
         if not case.state.node_records:
             return
-        reported = set(() if case.unit is None else case.unit.reported.left_to_extender)
+        reported = set(() if case.unit is None else case.unit.reported.resources_left_to_extender)
         for unplaced in unplaced_pods(case):
             asked = {name for spec in {pod.spec for pod in unplaced.pods} for name, _ in spec.shape.requests}
             for resource in sorted(asked - reported, key=gpus_first_key):
@@ -112,7 +112,7 @@ class MissingResource(Check):
                 resource, unhealthy, sum(capacities[node] for node in unhealthy)
             )
             provider = failing_driver_pod(case, resource, unhealthy)
-            return _with_failing_driver_pod(provider, sick) if provider else sick
+            return _blame_failing_driver_pod(provider, sick) if provider else sick
         # A Pod that selects no nodes is excluded from those with the resource by their taints, not by a
         # plugin.
         selects = bool(pods[0].spec.shape.node_selector) or pods[0].spec.shape.required is not None
@@ -132,7 +132,7 @@ class MissingResource(Check):
             return lack
         if provider := failing_driver_pod(case, resource, allocatable):
             none = f"no {'suitable ' if is_offered else ''}node has {resource}"
-            return _with_failing_driver_pod(provider, _ResourceFault(self.codes[1], (none,), ()))
+            return _blame_failing_driver_pod(provider, _ResourceFault(self.codes[1], (none,), ()))
         return lack
 
     def _unhealthy_devices_fault(
@@ -239,7 +239,7 @@ class MissingResource(Check):
         return _ResourceFault(self.codes[3], (absent,), (*install, without))
 
 
-def _with_failing_driver_pod(provider: Pod, lack: _ResourceFault) -> _ResourceFault:
+def _blame_failing_driver_pod(provider: Pod, lack: _ResourceFault) -> _ResourceFault:
     ref = Ref.parse(provider.subject)
     repair = Remedy(
         kind="repairDevices",
@@ -280,7 +280,7 @@ def _job_needs_these_pods(case: Case, pods: Sequence[Pod]) -> bool:
 
 
 def _is_node_coming(case: Case) -> bool:
-    return any(answer.coming for _, answer in scale_up_answers(case))
+    return any(answer.coming for _, answer in autoscaler_replies_to_pods(case))
 
 
 def _capacity_by_node(case: Case, nodes: Sequence[str], resource: str) -> dict[str, int]:
@@ -304,7 +304,7 @@ def _capacity_by_node(case: Case, nodes: Sequence[str], resource: str) -> dict[s
     return capacities
 
 
-class DeviceClassResources(Check):
+class DeviceClassResourceCheck(Check):
     """`ganger schedule` refuses Pods that request an extended resource which only a DeviceClass serves."""
 
     codes = ("scheduling.resourceOfDeviceClass",)
@@ -350,7 +350,7 @@ def _has_device_plugin(state: State, resource: str) -> bool:
     return any(state.nodes.facts(name).allocatable.get(resource) for name in state.nodes.names())
 
 
-class GpuMemory(Check):
+class KaiGpuMemoryCheck(Check):
     """A Pod asks KAI for memory of one GPU, and no node has a label that shows so much.
 
     KAI knows the memory of a GPU only from that label. Source: KAI 0.17.0, getNodeGpuMemory and its
@@ -385,7 +385,7 @@ class GpuMemory(Check):
                 if any(map(each.allocatable.get, GPUS))
             }
             if memory and max(memory.values()) < requested:
-                clauses, remedies = zip(*_gpu_memory_clauses_remedies(memory), strict=True)
+                clauses, remedies = zip(*_gpu_memory_clause_remedy_pairs(memory), strict=True)
                 yield Finding(
                     code=self.codes[0],
                     status=unplaced.status,
@@ -396,7 +396,7 @@ class GpuMemory(Check):
                 )
 
 
-def _gpu_memory_clauses_remedies(memory: dict[str, int]) -> Iterator[tuple[str, Remedy]]:
+def _gpu_memory_clause_remedy_pairs(memory: dict[str, int]) -> Iterator[tuple[str, Remedy]]:
     if unknown := sorted(name for name, has in memory.items() if not has):
         text = (
             f"label {first_few(unknown)} with {_LABEL}, in MiB for one GPU; GPU Feature Discovery does that"

@@ -33,12 +33,16 @@ from ganger.why.checks.common.free_room import (
 from ganger.why.checks.scheduling.evictions import is_preemption_withheld
 from ganger.why.checks.scheduling.faulty_nodes import waits_for_avoided_nodes
 from ganger.why.checks.scheduling.reserved_for_others import is_blocked_by_reservations
-from ganger.why.checks.scheduling.unplaced_pods import cause_clauses, pods_summary_phrase, with_cause_details
+from ganger.why.checks.scheduling.unplaced_pods import (
+    pods_summary_phrase,
+    refusal_cause_clauses,
+    with_cause_objects_and_resource,
+)
 
 _GATE_CAUSES = (CauseKind.GATES, CauseKind.MINIMUM, CauseKind.MISSING_GROUP, CauseKind.QUOTA)
 
 
-class NoRoom(Check):
+class PodsDoNotFitCheck(Check):
     codes = (
         *(f"scheduling.{kind}" for kind in CauseKind if kind not in _GATE_CAUSES),
         Code.SCHEDULING_ERROR,
@@ -47,7 +51,7 @@ class NoRoom(Check):
 
     def run(self, case: Case) -> Iterator[Finding]:
         unit = case.unit
-        if unit is None or unit.standing is not SchedulingState.REFUSED:
+        if unit is None or unit.scheduling_state is not SchedulingState.REFUSED:
             return
         if any(map(was_binding_refused, unit.pods)) or unit.reported.mentions_refused_binding:
             return  # there was room: the stage `binding` has the cause
@@ -56,13 +60,13 @@ class NoRoom(Check):
         if is_preemption_withheld(case) or unit.lacks_needed_member:
             return
         analysis, number = unit.analysis, _refused_pod_count(case, unit)
-        if analysis.cause is not None and analysis.cause.resource in unit.reported.left_to_extender:
+        if analysis.cause is not None and analysis.cause.resource in unit.reported.resources_left_to_extender:
             return  # the check `fits` reports that this is not known
         code = Code.SCHEDULING_PLUGIN if analysis.cause is None else f"scheduling.{analysis.cause.kind}"
         status = Effect.BLOCKS
         summary, clauses = (
             pods_summary_phrase(case, number, "does not fit", "do not fit"),
-            cause_clauses(analysis),
+            refusal_cause_clauses(analysis),
         )
         victims = () if analysis.preemption is None else analysis.preemption.victims
         if analysis.verdict is VerdictKind.SCHEDULER_ERROR:
@@ -75,7 +79,11 @@ class NoRoom(Check):
             lower = f"it fits after evicting {count_noun(len(victims), 'Pod')}{which}"
             awaited = "its victims have not ended yet" if analysis.awaited else lower
             clauses = (*clauses, (awaited,)) if victims else clauses
-        if (system := unit.reported.system) is not None and not system.schedules and unit.reported.admitted:
+        if (
+            (system := unit.reported.gang_system) is not None
+            and not system.schedules
+            and unit.reported.admitted
+        ):
             clauses = (*clauses, (f"{system.system} has admitted it{_describe_flavor_selectors(case)}",))
         never = never_fits(case.state, unit.pods, unit.group) or non_gang_job_never_fits(case)
         if never and (too_large := describe_oversized_group(case.state, unit.pods, unit.group)):
@@ -87,16 +95,16 @@ class NoRoom(Check):
             clauses=clauses,
             said=unit.reported.refusal_quote,
             agrees=None if unit.is_scheduled_by_ganger else _agrees_with_scheduler(unit),
-            is_used_by_others=_is_used_by_others(unit, never=never),
+            is_used_by_others=_is_capacity_used_by_others(unit, never=never),
             never=never and status is Effect.BLOCKS,
         )
         if finding.is_used_by_others and status is Effect.BLOCKS:
             finding = replace(
                 finding, remedies=(*_use_gpu_policy_remedies(unit), *_fractional_gpu_remedies(unit))
             )
-        finding = _with_follower_clause(unit, finding)
-        finding = with_cause_details(
-            _with_exclusive_topology(case, unit.pods[0], finding) if unit.pods else finding, analysis
+        finding = _with_uncreated_followers_clause(unit, finding)
+        finding = with_cause_objects_and_resource(
+            _explain_exclusive_topology(case, unit.pods[0], finding) if unit.pods else finding, analysis
         )
         yield with_stalled_node_users(case, finding, case.job.pending)
 
@@ -122,7 +130,7 @@ def _fractional_gpu_remedies(unit: SchedulingUnit) -> Iterator[Remedy]:
 
 
 def _describe_flavor_selectors(case: Case) -> str:
-    """The flavors from which Kueue has put a selector into its Pods."""
+    """Describe the flavors from which Kueue has put a node selector into the job's Pods."""
     if (queued := queued_workload(case)) is None:
         return ""
     from ganger.why.case.kueue.placing import node_restricting_flavors
@@ -148,7 +156,7 @@ def _waits_for_preemption(unit: SchedulingUnit) -> bool:
     return unit.analysis.verdict is VerdictKind.WAITING_ON_PREEMPTION
 
 
-def _is_used_by_others(unit: SchedulingUnit, *, never: bool) -> bool | None:
+def _is_capacity_used_by_others(unit: SchedulingUnit, *, never: bool) -> bool | None:
     cause = unit.analysis.cause
     if cause is None or cause.kind is CauseKind.PLUGIN:
         return None
@@ -164,7 +172,7 @@ def _refused_pod_count(case: Case, unit: SchedulingUnit) -> int:
     )
 
 
-def _with_follower_clause(unit: SchedulingUnit, finding: Finding) -> Finding:
+def _with_uncreated_followers_clause(unit: SchedulingUnit, finding: Finding) -> Finding:
     """Return the refusal `finding` with a clause if its figures count Pods that do not exist yet.
 
     Under the policy `gpu`, a leader is tried with the Pods that its operator makes once it has a node.
@@ -188,8 +196,8 @@ def _with_follower_clause(unit: SchedulingUnit, finding: Finding) -> Finding:
 # Its affinity names a hash that its user has never seen.
 
 
-def _with_exclusive_topology(case: Case, pod: Pod, finding: Finding) -> Finding:
-    """The `finding` that `pod` is refused, with what the rule of its operator adds."""
+def _explain_exclusive_topology(case: Case, pod: Pod, finding: Finding) -> Finding:
+    """Add to `finding` how the operator's exclusive-topology rule restricts `pod`, if it has one."""
     if (found := _exclusive_topology_rule(case, pod)) is None:
         return finding
     rule, pod_labels = found
@@ -263,10 +271,10 @@ def _fits_if_packed(unit: SchedulingUnit, contention: Contention) -> bool:
     if group is not None and (group.kind != POD_GROUP or group.parent is not None):
         return False
     needed = 1 if group is None else max(group.min_count - len(state.members_of(group.key).bound), 1)
-    asked = max(pod.spec.shape.requested(resource) for pod in unit.pods)
+    request = max(pod.spec.shape.requested(resource) for pod in unit.pods)
     sizes = {node: int(state.nodes.facts(node).allocatable.get(resource, 0)) for node in contention.nodes}
     now = [max(size - state.nodes.used(node).get(resource, 0), 0) for node, size in sizes.items()]
-    if sum(each // asked for each in now) >= needed or sum(now) < asked * needed:
+    if sum(each // request for each in now) >= needed or sum(now) < request * needed:
         return False
     free = sorted(sizes.values())
     for pod in sorted(
@@ -276,4 +284,4 @@ def _fits_if_packed(unit: SchedulingUnit, contention: Contention) -> bool:
             if (index := bisect_left(free, taken)) == len(free):
                 return False
             insort(free, free.pop(index) - taken)
-    return sum(each // asked for each in free) >= needed
+    return sum(each // request for each in free) >= needed

@@ -14,16 +14,16 @@ from ganger.domain.kube.wording import first_few
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.queue import OWN_PLUGIN, Lane
 from ganger.why.case.case import Case
-from ganger.why.case.job_edits import describe_minimum_source, lower_at_source_remedy
+from ganger.why.case.job_edits import describe_minimum_source, lower_minimum_at_source_remedy
 from ganger.why.case.kueue.stored import is_finished_or_remote, is_workload_admitted
 from ganger.why.case.same_cause import causes_in_messages
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.pod_faults import untested_remedy
-from ganger.why.checks.scheduling.unplaced_pods import create_absent_remedies, pods_summary_phrase
+from ganger.why.checks.scheduling.unplaced_pods import create_missing_objects_remedies, pods_summary_phrase
 
 
-class NotTried(Check):
+class NotAttemptedCheck(Check):
     codes = (
         Code.SCHEDULING_GATES,
         Code.SCHEDULING_MINIMUM,
@@ -37,9 +37,9 @@ class NotTried(Check):
         unit = case.unit
         if unit is None:
             return
-        if unit.standing is SchedulingState.GATED:
-            yield _gated_finding(case, unit)
-        elif unit.standing is SchedulingState.UNTRIED and unit.entity is not None:
+        if unit.scheduling_state is SchedulingState.GATED:
+            yield _why_not_attempted_finding(case, unit)
+        elif unit.scheduling_state is SchedulingState.UNTRIED and unit.entity is not None:
             yield Finding(
                 code="scheduling.inLine",
                 status=Effect.WAITS,
@@ -48,9 +48,9 @@ class NotTried(Check):
                 ),
                 clauses=((describe_next_attempt(case.state, unit.entity, case.now),),),
             )
-        elif unit.standing is SchedulingState.DONE and not case.job.parts and not case.job.pods:
+        elif unit.scheduling_state is SchedulingState.DONE and not case.job.parts and not case.job.pods:
             yield from _empty_group_findings(case, unit)
-        elif unit.standing is SchedulingState.NOT_ADMITTED and unit.group is not None:
+        elif unit.scheduling_state is SchedulingState.NOT_ADMITTED and unit.group is not None:
             is_empty = (
                 unit.group.kind == POD_GROUP and not case.state.members_of(unit.group.key).created_count
             )
@@ -70,17 +70,17 @@ def _empty_group_findings(case: Case, unit: SchedulingUnit) -> Iterator[Finding]
     yield _not_tried_finding(unit, Code.SCHEDULING_MINIMUM, ("it has no Pods",), (why,))
 
 
-def _gated_finding(case: Case, unit: SchedulingUnit) -> Finding:
+def _why_not_attempted_finding(case: Case, unit: SchedulingUnit) -> Finding:
     entity, waiting = unit.entity, len(unit.pods)
     assert entity is not None, "what is gated is in the queue"
     if (
         not unit.is_scheduled_by_ganger
         and not unit.reported.has_only_scheduling_gates
-        and unit.reported.claim_gate is not None
+        and unit.reported.missing_resource_claim_gate is not None
     ):
         lacks = pods_summary_phrase(case, waiting, "lacks a claim", "lack a claim")
         return _not_tried_finding(
-            unit, Code.SCHEDULING_MISSING_CLAIM, lacks, (unit.reported.claim_gate.text,)
+            unit, Code.SCHEDULING_MISSING_CLAIM, lacks, (unit.reported.missing_resource_claim_gate.text,)
         )
     stands = describe_next_attempt(case.state, entity, case.now)
     if entity.gate is not None and entity.gate.lane is Lane.INCOMPLETE:
@@ -119,12 +119,12 @@ def _gated_finding(case: Case, unit: SchedulingUnit) -> Finding:
     if (cause is not None and cause.kind is CauseKind.RESOURCE_CLAIMS) or entity.is_pod:
         lacks = pods_summary_phrase(case, waiting, "lacks a claim", "lack a claim")
         finding = _not_tried_finding(unit, Code.SCHEDULING_MISSING_CLAIM, lacks, *(below or ((stands,),)))
-        return replace(finding, remedies=create_absent_remedies(cause))
+        return replace(finding, remedies=create_missing_objects_remedies(cause))
     finding = _not_tried_finding(unit, Code.SCHEDULING_MINIMUM, ("it has too few Pods",), (stands,), *below)
-    return _with_size_mismatch(case, unit, finding)
+    return _explain_minimum_above_job_size(case, unit, finding)
 
 
-def _with_size_mismatch(case: Case, unit: SchedulingUnit, finding: Finding) -> Finding:
+def _explain_minimum_above_job_size(case: Case, unit: SchedulingUnit, finding: Finding) -> Finding:
     """Add the difference to `finding` if the job has all its Pods, but its gang's minimum is higher."""
     job, group = case.job, unit.group
     if group is None or not job.parts or job.missing:
@@ -133,7 +133,7 @@ def _with_size_mismatch(case: Case, unit: SchedulingUnit, finding: Finding) -> F
     if not 0 < has < group.min_count:
         return finding
     change = Remedy(kind="matchSizes", phrase=(), subjects=(group.subject,), after=str(has))
-    if (lower := lower_at_source_remedy(case, change)) is None:
+    if (lower := lower_minimum_at_source_remedy(case, change)) is None:
         return finding
     more = ("raise parallelism or replicas of ", job.parts[0].ref, f" by {group.min_count - has}")
     return replace(
@@ -148,9 +148,11 @@ def _with_size_mismatch(case: Case, unit: SchedulingUnit, finding: Finding) -> F
 
 def _not_tried_finding(unit: SchedulingUnit, code: str, summary: Phrase, *clauses: Phrase) -> Finding:
     """Build the finding. A scheduler that blames nodes or a quota has tried the job, so does not agree."""
-    is_said = unit.reported.refusal is not None and not causes_in_messages(unit.reported.messages)
+    is_reported = unit.reported.refusal is not None and not causes_in_messages(unit.reported.messages)
     agrees = (
-        (unit.reported.gating_system is not None or unit.dry_run.refuses_at_refusal_time) if is_said else None
+        (unit.reported.gating_system is not None or unit.dry_run.refuses_at_refusal_time)
+        if is_reported
+        else None
     )
     return Finding(
         code=code,

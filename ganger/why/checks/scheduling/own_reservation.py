@@ -22,18 +22,18 @@ from ganger.domain.state.gpu.job_records import PROPER_RUN_US, RETURN_US, return
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.why.case.case import Case
-from ganger.why.case.equal_jobs import first_equal_case
+from ganger.why.case.equal_jobs import representative_case
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.free_room import FreeRoom, never_fits
-from ganger.why.checks.common.job_parts import unfinished_parts
+from ganger.why.checks.common.job_parts import unfinished_job_objects
 from ganger.why.checks.scheduling.reserved_for_others import (
     UNLOGGED_HOLDS_MESSAGE,
     describe_expected_pods,
     describe_reservation_end,
-    has_unlogged_holds,
+    entity_refused_by_gpu_policy,
     job_of_waiting_entity,
     jobs_owning_pods,
-    refused_entity,
+    may_have_unlogged_reservations,
 )
 
 _LOST_NODES_MESSAGE: Final = (
@@ -41,7 +41,7 @@ _LOST_NODES_MESSAGE: Final = (
 )
 
 
-class OwnReservation(Check):
+class OwnReservationCheck(Check):
     codes = (
         "scheduling.holdsNodes",
         Code.SCHEDULING_ROOM_KEPT,
@@ -53,56 +53,62 @@ class OwnReservation(Check):
 
     def run(self, case: Case) -> Iterator[Finding]:
         state = case.state
-        if state.policy is None or (name := _policy_job_name(case)) is None:
+        if state.policy is None or (name := _gpu_policy_job_name(case)) is None:
             return
-        own = next((each for each in active_reservations(state, case.now) if name in each.entities), None)
-        if own is None:
+        reservation = next(
+            (each for each in active_reservations(state, case.now) if name in each.entities), None
+        )
+        if reservation is None:
             yield from _kept_place_expired_findings(case, name)
-            yield from _no_hold_findings(case)
-        elif own.purpose is ReservationPurpose.LONG_WAIT:
-            yield _held_nodes_finding(case, own)
-        elif not own.shares:
+            yield from _why_no_reservation_findings(case)
+        elif reservation.purpose is ReservationPurpose.LONG_WAIT:
+            yield _held_nodes_finding(case, reservation)
+        elif not reservation.shares:
             yield _reservation_finding(
                 Code.SCHEDULING_ROOM_KEPT,
-                f"it goes first within its priority {describe_reservation_end(own)}",
+                f"it goes first within its priority {describe_reservation_end(reservation)}",
                 (_LOST_NODES_MESSAGE,),
             )
-        elif own.replaced_us is not None and case.now < own.replaced_us and case.job.missing:
-            yield _replacement_backoff_finding(case, own, own.replaced_us)
+        elif reservation.replaced_us is not None and case.now < reservation.replaced_us and case.job.missing:
+            yield _replacement_backoff_finding(case, reservation, reservation.replaced_us)
         else:
             where = (
-                f"for {describe_expected_pods(own)} on {first_few(compress_names(own.nodes))}, "
-                f"{describe_reservation_end(own)}"
+                f"for {describe_expected_pods(reservation)} on "
+                f"{first_few(compress_names(reservation.nodes))}, "
+                f"{describe_reservation_end(reservation)}"
             )
-            rules = [(facts.order.rule,) for _, facts in unfinished_parts(case) if facts.order]
-            why = rules[:1] if own.purpose is ReservationPurpose.FOLLOWERS else []
+            rules = [(facts.order.rule,) for _, facts in unfinished_job_objects(case) if facts.order]
+            why = rules[:1] if reservation.purpose is ReservationPurpose.FOLLOWERS else []
             yield _reservation_finding(
                 Code.SCHEDULING_ROOM_KEPT,
                 "capacity is reserved for it",
                 (where,),
                 *why,
-                *_blocking_job_clauses(case, _blocking_pods_by_node(case, own)),
+                *_blocking_job_clauses(case, _blocking_pods_by_node(case, reservation)),
             )
 
 
-def _replacement_backoff_finding(case: Case, own: Reservation, replaced_us: int) -> Finding:
+def _replacement_backoff_finding(case: Case, reservation: Reservation, replaced_us: int) -> Finding:
     # With a limit for each index, the backoff is for each index, too. The policy knows only its upper bound.
     per_index = any(
         "backoffLimitPerIndex" in (part.manifest or {}).get("spec", ()) for part in case.job.parts
     )
     when = f"{rfc3339(replaced_us)}, {'by when' if per_index else 'when'}"
-    lost = f"it has lost {count_noun(own.expected_pods, 'Pod')} on {first_few(compress_names(own.nodes))}"
+    lost = (
+        f"it has lost {count_noun(reservation.expected_pods, 'Pod')} "
+        f"on {first_few(compress_names(reservation.nodes))}"
+    )
     found = _reservation_finding(
         Code.SCHEDULING_ROOM_KEPT,
         f"its nodes are kept until {when} the Job controller replaces its Pods",
-        (f"{lost} since {rfc3339(own.since_us)}",),
-        (f"the reservation lasts {describe_reservation_end(own)}",),
+        (f"{lost} since {rfc3339(reservation.since_us)}",),
+        (f"the reservation lasts {describe_reservation_end(reservation)}",),
     )
     wait = Remedy(kind="wait", phrase=("wait for the backoff of the Job controller",))
     return replace(found, remedies=(wait,) if case.level else ())
 
 
-def _policy_job_name(case: Case) -> str | None:
+def _gpu_policy_job_name(case: Case) -> str | None:
     """Return what the policy calls the job. A gang that has lost all its Pods may have only a record."""
     state, record = case.state, case.record
     if isinstance(record, Group):
@@ -115,7 +121,7 @@ def _policy_job_name(case: Case) -> str | None:
 
 
 def _kept_place_expired_findings(case: Case, name: str) -> Iterator[Finding]:
-    """Yield a finding if a gang has used up the hour for which it keeps its place."""
+    """Yield a finding if the hour has passed for which a gang that lost Pods keeps its nodes."""
     record = case.state.gpu.jobs.get(name)
     if record is None or record.owner == name or not record.lacking or record.whole_us is not None:
         return
@@ -129,10 +135,12 @@ def _kept_place_expired_findings(case: Case, name: str) -> Iterator[Finding]:
         yield _reservation_finding("scheduling.placeLost", "its nodes are no longer kept", (run,), (rule,))
 
 
-def _blocking_pods_by_node(case: Case, own: Reservation) -> dict[str, list[Pod]]:
-    """The Pods that must end first, for each of its nodes that does not have its room yet."""
+def _blocking_pods_by_node(case: Case, reservation: Reservation) -> dict[str, list[Pod]]:
+    """Return by reserved node the Pods that must end before the job has room there."""
     return {
-        node: pods for node, pods in blocking_pods_by_node(case.state, own.entity, own.shares).items() if pods
+        node: pods
+        for node, pods in blocking_pods_by_node(case.state, reservation.entity, reservation.shares).items()
+        if pods
     }
 
 
@@ -149,35 +157,41 @@ def _blocking_job_clauses(case: Case, left: Mapping[str, list[Pod]]) -> Iterator
         yield (f"{whose} {rfc3339(end)}",)
 
 
-def _held_nodes_finding(case: Case, own: Reservation) -> Finding:
-    left, needed = _blocking_pods_by_node(case, own), count_noun(len(own.nodes), "node")
-    since = [] if own.held_since_us is None else [(f"the reservation began at {rfc3339(own.held_since_us)}",)]
+def _held_nodes_finding(case: Case, reservation: Reservation) -> Finding:
+    left, needed = _blocking_pods_by_node(case, reservation), count_noun(len(reservation.nodes), "node")
+    since = (
+        []
+        if reservation.held_since_us is None
+        else [(f"the reservation began at {rfc3339(reservation.held_since_us)}",)]
+    )
     if not left:
         return _reservation_finding(
             "scheduling.holdsNodes",
             f"it has reserved {needed}",
-            (first_few(compress_names(own.nodes)),),
+            (first_few(compress_names(reservation.nodes)),),
             *since,
         )
-    ready = len(own.nodes) - len(left)
+    ready = len(reservation.nodes) - len(left)
     summary = f"it has reserved {needed}, " + (f"{ready} of them free" if ready else "still in use")
     return _reservation_finding("scheduling.holdsNodes", summary, *_blocking_job_clauses(case, left), *since)
 
 
-def _no_hold_findings(case: Case) -> Iterator[Finding]:
-    """Yield why the job holds no nodes. Only that depends on its age; equal jobs share the rest."""
-    first, unit = first_equal_case(case), case.unit
+def _why_no_reservation_findings(case: Case) -> Iterator[Finding]:
+    """Yield why no nodes are reserved for the job. Equal jobs share all but what depends on age."""
+    first, unit = representative_case(case), case.unit
     if (need := first.cached(_demand_for_hold)) is None or unit is None or (entity := unit.entity) is None:
         return
     no_hold = explain_no_hold(case.state, entity, case.now, like=need.entity)
-    if has_unlogged_holds(first) and (no_hold is None or no_hold.reason is not NoHoldReason.TOO_YOUNG):
+    if may_have_unlogged_reservations(first) and (
+        no_hold is None or no_hold.reason is not NoHoldReason.TOO_YOUNG
+    ):
         yield _reservation_finding(
             "scheduling.holdsLater",
             "cannot tell whether nodes are reserved for it",
             (UNLOGGED_HOLDS_MESSAGE,),
         )
     elif no_hold is not None:
-        clauses = list(_no_hold_clauses(case, entity, no_hold))
+        clauses = list(_why_no_reservation_clauses(case, entity, no_hold))
         if no_hold.reason is NoHoldReason.NEVER_FITS and (
             lasting := first.cached(_never_ending_blocker_jobs)
         ):
@@ -195,8 +209,8 @@ class _HoldDemand(NamedTuple):
 
 
 def _demand_for_hold(case: Case) -> _HoldDemand | None:
-    """Return what a hold must cover; None unless the job is below its minimum and fits empty nodes."""
-    state, entity = case.state, refused_entity(case)
+    """Return the Pods to reserve nodes for; None unless the job is below its minimum and could fit."""
+    state, entity = case.state, entity_refused_by_gpu_policy(case)
     if state.policy is None or state.policy.hold_after_us is None or entity is None:
         return None
     root, pods = state.group_of(entity.name), list(state.pending_pods_of(entity))
@@ -231,7 +245,7 @@ def _never_ending_blocker_pods(case: Case, entity: Entity, pods: Sequence[Pod], 
     return [pod for pod in lasting if any(name in lacking for name, _ in pod.spec.shape.requests)]
 
 
-def _no_hold_clauses(case: Case, entity: Entity, no_hold: NoHold) -> Iterator[Phrase]:
+def _why_no_reservation_clauses(case: Case, entity: Entity, no_hold: NoHold) -> Iterator[Phrase]:
     if no_hold.holder is not None:
         yield job_of_waiting_entity(case, no_hold.holder), " comes first, and needs the same nodes"
     elif no_hold.reason is NoHoldReason.TOO_LONG:

@@ -37,13 +37,13 @@ _MAX_DESCRIBED = 2
 _NO_LIMIT = 2**31
 
 
-class ReservedForOthers(Check):
+class ReservedForOthersCheck(Check):
     codes = (Code.SCHEDULING_HELD_FOR_ANOTHER,)
 
     def run(self, case: Case) -> Iterator[Finding]:
         if not (taken := case.cached(_blocking_reservations)):
-            yield from _reported_hold_findings(case)
-            yield from _unlogged_hold_findings(case)
+            yield from _reported_reservation_findings(case)
+            yield from _unlogged_reservation_findings(case)
             return
         clauses = [_describe_reservation(case, *each) for each in taken[:_MAX_DESCRIBED]]
         if len(taken) > _MAX_DESCRIBED:
@@ -82,35 +82,39 @@ def _latest_backfill_deadline(case: Case) -> int | None:
     return min(ends) if min(ends) > case.now + SECOND else None
 
 
-def has_unlogged_holds(case: Case) -> bool:
-    """Whether the job was last refused by a release that held nodes without logging that."""
+def may_have_unlogged_reservations(case: Case) -> bool:
+    """Return True if an earlier ganger release, which did not log its reservations, last refused the job."""
     state, unit = case.state, case.unit
     if state.policy is None or state.policy.hold_after_us is None or state.gpu.holds or unit is None:
         return False
     return unit.analysis.attempt is not None and has_earlier_rules(unit.analysis.attempt.scheduler)
 
 
-def _unlogged_hold_findings(case: Case) -> Iterator[Finding]:
-    state, entity = case.state, refused_entity(case)
-    if entity is None or not has_unlogged_holds(case):
+def _unlogged_reservation_findings(case: Case) -> Iterator[Finding]:
+    state, entity = case.state, entity_refused_by_gpu_policy(case)
+    if entity is None or not may_have_unlogged_reservations(case):
         return
-    if entity_fits_in_usage(
+    if entity_fits_with_node_usage(
         state, entity, usage_with_nominated(state, entity.priority, pods_to_try(state, entity))
     ):
         yield Finding(
-            code=ReservedForOthers.codes[0],
+            code=ReservedForOthersCheck.codes[0],
             status=Effect.UNKNOWN,
             summary=("there is free capacity, but it may be reserved for another job",),
             clauses=((UNLOGGED_HOLDS_MESSAGE,),),
         )
 
 
-def _reported_hold_findings(case: Case) -> Iterator[Finding]:
+def _reported_reservation_findings(case: Case) -> Iterator[Finding]:
     """Yield a finding on held nodes from a Pod's condition, for use without `ganger schedule`'s store."""
     unit = case.unit
-    if unit is not None and unit.reported.mentions_held_nodes and unit.standing is SchedulingState.FITS:
+    if (
+        unit is not None
+        and unit.reported.mentions_held_nodes
+        and unit.scheduling_state is SchedulingState.FITS
+    ):
         yield Finding(
-            code=ReservedForOthers.codes[0],
+            code=ReservedForOthersCheck.codes[0],
             status=Effect.WAITS,
             summary=_reserved_nodes_summary(case),
             clauses=(
@@ -122,11 +126,11 @@ def _reported_hold_findings(case: Case) -> Iterator[Finding]:
         )
 
 
-def refused_entity(case: Case) -> Entity | None:
+def entity_refused_by_gpu_policy(case: Case) -> Entity | None:
     """Return the entity that waits for room under the policy `gpu`; None for a preemptor, which has room."""
     if case.state.policy is None or (unit := case.unit) is None:
         return None
-    if unit.standing is not SchedulingState.REFUSED or unit.entity is None:
+    if unit.scheduling_state is not SchedulingState.REFUSED or unit.entity is None:
         return None
     analysis = unit.analysis
     has_victims = analysis.preemption is not None and analysis.preemption.victims
@@ -135,18 +139,20 @@ def refused_entity(case: Case) -> Entity | None:
 
 def is_blocked_by_reservations(case: Case) -> bool:
     """Return True if the job would start if no room were reserved for others, and only then."""
-    state, entity = case.state, refused_entity(case)
+    state, entity = case.state, entity_refused_by_gpu_policy(case)
     if entity is None or not case.cached(_blocking_reservations):
         return False
     pods = pods_to_try(state, entity)
-    return entity_fits_in_usage(
-        state, entity, usage_without_reservations(case, entity)
-    ) and not entity_fits_in_usage(state, entity, policy_of(state).node_usage_for(entity, pods, case.now))
+    return entity_fits_with_node_usage(
+        state, entity, node_usage_without_reservations(case, entity)
+    ) and not entity_fits_with_node_usage(
+        state, entity, policy_of(state).node_usage_for(entity, pods, case.now)
+    )
 
 
 def nodes_avoided_by_job(case: Case) -> dict[str, NodeRefusal | DeviceErrors]:
     """The nodes that count as full for the refused job, because they have refused Pods."""
-    entity = refused_entity(case)
+    entity = entity_refused_by_gpu_policy(case)
     return (
         {}
         if entity is None
@@ -154,14 +160,14 @@ def nodes_avoided_by_job(case: Case) -> dict[str, NodeRefusal | DeviceErrors]:
     )
 
 
-def usage_without_reservations(case: Case, entity: Entity) -> NodeUsage:
+def node_usage_without_reservations(case: Case, entity: Entity) -> NodeUsage:
     """The node usage for `entity` if nothing were reserved. Avoided nodes still count as full."""
     usage = usage_with_nominated(case.state, entity.priority, pods_to_try(case.state, entity))
     exclude_avoided_nodes(usage, case.cached(nodes_avoided_by_job))
     return usage
 
 
-def entity_fits_in_usage(state: State, entity: Entity, usage: NodeUsage) -> bool:
+def entity_fits_with_node_usage(state: State, entity: Entity, usage: NodeUsage) -> bool:
     if entity.is_pod:
         return all(
             place_pods(usage, shape, 1) for _, shape in pods_with_shapes(state, pods_to_try(state, entity))
@@ -172,12 +178,12 @@ def entity_fits_in_usage(state: State, entity: Entity, usage: NodeUsage) -> bool
 
 def _blocking_reservations(case: Case) -> list[tuple[Reservation, list[str]]]:
     """The reservations of others, each with the nodes on which it leaves fewer places to the job."""
-    state, entity = case.state, refused_entity(case)
+    state, entity = case.state, entity_refused_by_gpu_policy(case)
     if entity is None or not (others := reservations_for_others(state, entity, case.now)):
         return []
     pods = pods_to_try(state, entity)
     without, beside = (
-        usage_without_reservations(case, entity),
+        node_usage_without_reservations(case, entity),
         policy_of(state).node_usage_for(entity, pods, case.now),
     )
     fewer: set[str] = set()

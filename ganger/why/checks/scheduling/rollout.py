@@ -51,7 +51,7 @@ def _set_replicas(size: int, replica_set: Manifest) -> None:
     replica_set["spec"]["replicas"] = size
 
 
-class Rollout(Check):
+class StalledRolloutCheck(Check):
     codes = ("scheduling.rollout",)
 
     def applies(self, case: Case) -> bool:
@@ -76,7 +76,7 @@ class Rollout(Check):
             if FreeRoom(case.state).count_fitting_pods([new[0]] * group.min_count) >= group.min_count:
                 edits = stalled.replica_set_edits(new=group.min_count, keeps_old=True)
                 remedies.insert(0, _rolling_update_remedy(stalled, "maxSurge", group.min_count, edits))
-        elif lacks := _shortage_from_old_pods(stalled):
+        elif lacks := _shortage_caused_by_old_pods(stalled):
             summary = f"its rollout waits for the {lacks} of its own old {by_count(len(old), 'Pod', 'Pods')}"
             why, remedies = (
                 "a new Pod can start only when an old Pod has ended",
@@ -95,7 +95,7 @@ class Rollout(Check):
 
 
 def _find_stalled_rollout(case: Case) -> _StalledRollout | None:
-    """The rolling update of the Deployment, or of that of the Pod, if it may remove no more old Pods."""
+    """Return the rolling update of the job's Deployment, if it may remove no more old Pods."""
     if case.ref.kind == "Pod" and case.job.pending and TEMPLATE_HASH in dict(case.job.pending[0].labels):
         case = dataclasses.replace(case, ref=case.job_of(case.job.pending[0]))
     job = case.job
@@ -116,21 +116,25 @@ def _find_stalled_rollout(case: Case) -> _StalledRollout | None:
     return _StalledRollout(case, limits, old, new, sets) if old and newest[1] else None
 
 
-def _shortage_from_old_pods(stalled: _StalledRollout) -> str:
+def _shortage_caused_by_old_pods(stalled: _StalledRollout) -> str:
     """Return `resources` or `quota` if a new Pod lacks that only because of the old Pods; else empty."""
     case = stalled.case
     if stalled.new:
         one = dataclasses.replace(case, ref=Ref.parse(stalled.new[0].subject), shared=None)
-        if one.unit is None or one.unit.standing is not SchedulingState.REFUSED:
+        if one.unit is None or one.unit.scheduling_state is not SchedulingState.REFUSED:
             return ""
         after = one.after_edits([DeleteObject("Pod", pod.key) for pod in stalled.old])
-        return "resources" if after and after.unit and after.unit.standing is SchedulingState.FITS else ""
-    from ganger.why.checks.creation.resource_quota import QuotaExceeded
+        return (
+            "resources"
+            if after and after.unit and after.unit.scheduling_state is SchedulingState.FITS
+            else ""
+        )
+    from ganger.why.checks.creation.resource_quota import QuotaExceededCheck
 
-    if not stalled.sets or not any(QuotaExceeded().run(case)):
+    if not stalled.sets or not any(QuotaExceededCheck().run(case)):
         return ""
     after = case.after_edits(stalled.replica_set_edits(new=stalled.limits.replicas))
-    return "quota" if after and not any(QuotaExceeded().run(after)) else ""
+    return "quota" if after and not any(QuotaExceededCheck().run(after)) else ""
 
 
 def _rollout_remedies(stalled: _StalledRollout, step: int) -> list[Remedy]:
@@ -139,27 +143,26 @@ def _rollout_remedies(stalled: _StalledRollout, step: int) -> list[Remedy]:
     end, down = stalled.replica_set_edits(new=replicas), min(max(replicas - bound, 0) + step, replicas)
     recreate = {"type": "Recreate", "rollingUpdate": None}
     remedies = [
-        _with_stopped_pods(
+        _with_loss_of_stopped_pods(
             stalled, _change_strategy_remedy(stalled, "the strategy", "Recreate", recreate, end), stalled.old
         )
     ]
     if down == replicas or _each_old_pod_frees_room(stalled):
         remedies.insert(
             0,
-            _with_stopped_pods(
+            _with_loss_of_stopped_pods(
                 stalled, _rolling_update_remedy(stalled, "maxUnavailable", down, end), stalled.old[:step]
             ),
         )
     return remedies
 
 
-def _with_stopped_pods(stalled: _StalledRollout, remedy: Remedy, pods: Sequence[Pod]) -> Remedy:
-    """`remedy`, which stops `pods` before their replacements run."""
+def _with_loss_of_stopped_pods(stalled: _StalledRollout, remedy: Remedy, pods: Sequence[Pod]) -> Remedy:
     return replace(remedy, loses=(loss_if_stopped(stalled.case, remedy.subjects[0], pods),))
 
 
 def _each_old_pod_frees_room(stalled: _StalledRollout) -> bool:
-    """The controller chooses the old Pod that goes, so each must leave a place for a new one."""
+    """Return True if any old Pod leaves room for a new one: the controller chooses which goes."""
     room = FreeRoom(stalled.case.state)
     for pod in stalled.old if stalled.new else ():
         room.subtract_pods([pod], -1)

@@ -20,12 +20,12 @@ from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 from ganger.why.checks.awaited.blocking_jobs import with_stalled_node_users
-from ganger.why.checks.awaited.ending_jobs import frees_room_for_own_pods
+from ganger.why.checks.awaited.ending_jobs import can_bind_pods_one_by_one
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.free_room import never_fits, pods_end_one_by_one
-from ganger.why.checks.scheduling.unplaced_pods import cause_clauses, with_cause_details
+from ganger.why.checks.common.free_room import never_fits, pods_make_room_for_successors
+from ganger.why.checks.scheduling.unplaced_pods import refusal_cause_clauses, with_cause_objects_and_resource
 from ganger.why.explaining.explain import explain
-from ganger.why.trial.dry_run_scheduler import Opinion
+from ganger.why.trial.dry_run_scheduler import DryRunDecision
 from ganger.why.trial.unknown_room import describe_total_shortage, unknown_room_reason
 
 if TYPE_CHECKING:
@@ -35,7 +35,7 @@ _WHY_NO_PODS: Final = (Code.CREATION_INVALID_TEMPLATE, Code.CREATION_LIMIT_RANGE
 _LEADER_AND_FOLLOWERS: Final = "its leader and the Pods that follow it"
 
 
-class RoomAhead(Check):
+class WouldFitLaterCheck(Check):
     codes = (Code.SCHEDULING_ROOM, Code.SCHEDULING_ROOM_BY_PREEMPTION)
 
     def applies(self, case: Case) -> bool:
@@ -56,10 +56,14 @@ class RoomAhead(Check):
 
     def _findings_from_read_pods(self, case: Case) -> Iterator[Finding]:
         unit, job = case.unit, case.job
-        standing = SchedulingState.DONE if unit is None else unit.standing
+        standing = SchedulingState.DONE if unit is None else unit.scheduling_state
         if unit is not None and unit.reported.gating_system is not None and unit.group is not None:
-            if unit.is_fork or (unit.dry_run.opinion is None and job.missing) or _kueue_changes_room(case):
-                yield from _planned_room_findings(
+            if (
+                unit.is_fork
+                or (unit.dry_run.opinion is None and job.missing)
+                or _does_admission_affect_fit(case)
+            ):
+                yield from _planned_pods_fit_findings(
                     case, Effect.BLOCKS if unit.reported.waits_for_capacity else Effect.WOULD_BLOCK
                 )
             else:
@@ -69,47 +73,49 @@ class RoomAhead(Check):
         ):
             return
         elif job.missing:
-            is_refused = unit is not None and unit.reported.refuses_leaders
-            yield from _planned_room_findings(case, Effect.BLOCKS if is_refused else Effect.WOULD_BLOCK)
+            is_refused = unit is not None and unit.reported.refuses_leaders_with_followers
+            yield from _planned_pods_fit_findings(case, Effect.BLOCKS if is_refused else Effect.WOULD_BLOCK)
         elif unit is not None and standing is SchedulingState.FITS and len(unit.pods) < len(job.pending):
             # Its first Pod fits. That proves nothing about the others.
-            yield from (each for each in _planned_room_findings(case, Effect.BLOCKS) if each.needs_change)
+            yield from (each for each in _planned_pods_fit_findings(case, Effect.BLOCKS) if each.needs_change)
 
 
-def _planned_room_findings(case: Case, status: Effect) -> Iterator[Finding]:
+def _planned_pods_fit_findings(case: Case, status: Effect) -> Iterator[Finding]:
     """Yield findings on the room for all Pods that the job wants. `status` is used if there is none."""
-    from ganger.why.case.planned_pods import planned_job
+    from ganger.why.case.planned_pods import plan_job_with_all_pods
 
-    plan = planned_job(case)
+    plan = plan_job_with_all_pods(case)
     if plan.reason:
         yield replace(_cannot_tell_finding(plan.reason), repeats=_WHY_NO_PODS)
     if plan.entity is None or plan.entity.gate is not None:
         return
     before, decision = plan.trial.state, plan.trial.decide(plan.entity)
     if decision.attempt.outcome == "scheduled":
-        opinion, unread = Opinion(before, before, decision), unread_kinds(before, plan.pods)
+        opinion, unread = DryRunDecision(before, before, decision), unread_kinds(before, plan.pods)
         doubts = [
             *plan.left_out,
             *([f"its claims may decide. {describe_unread_kinds(before, unread)}"] if unread else ()),
         ]
         if doubts:
             yield _cannot_tell_finding(
-                f"{opinion.room_text} by the rules that ganger models, but {doubts[0]}"
+                f"{opinion.fitting_pods_text} by the rules that ganger models, but {doubts[0]}"
             )
         elif plan.is_led:
-            yield _room_finding(
+            yield _build_room_finding(
                 Effect.CLEARED,
                 f"there is room for {_LEADER_AND_FOLLOWERS}",
-                (f"{opinion.room_text}, and those that follow",),
+                (f"{opinion.fitting_pods_text}, and those that follow",),
             )
         else:
-            yield _room_finding(Effect.CLEARED, _describe_room(opinion), (opinion.room_text,))
+            yield _build_room_finding(
+                Effect.CLEARED, _describe_how_many_pods_fit(opinion), (opinion.fitting_pods_text,)
+            )
     elif case.state.observed is not None and (nodes := unread_nodes(case.cluster, case.state)) is not None:
         yield _cannot_tell_finding(nodes.text, (UNREAD_NODES,))
     elif victims := decision.attempt.victims:
         yield _room_by_preemption_finding(len(victims), "", Effect.CLEARED)
     else:
-        opinion = Opinion(before, plan.trial.fork().assume([decision.attempt]).state, decision)
+        opinion = DryRunDecision(before, plan.trial.fork().apply_events([decision.attempt]).state, decision)
         analysis = explain(
             opinion.after,
             plan.entity.kind,
@@ -117,19 +123,29 @@ def _planned_room_findings(case: Case, status: Effect) -> Iterator[Finding]:
             now=case.now,
             attempt=opinion.as_recorded_attempt,
         )
-        summary = f"there is no room for {_LEADER_AND_FOLLOWERS}" if plan.is_led else _describe_room(opinion)
-        found = _room_finding(status, summary, *cause_clauses(analysis), *_flavor_restriction_clauses(case))
-        is_no_gang = plan.gang or (queued_workload(case) is not None and frees_room_for_own_pods(case))
-        group = None if is_no_gang and pods_end_one_by_one(case) else before.group_of(plan.entity.name)
-        found = with_cause_details(_with_never_flag(found, never_fits(before, plan.pods, group)), analysis)
-        yield with_stalled_node_users(case, found, plan.pods) if found.is_blocking else found
+        summary = (
+            f"there is no room for {_LEADER_AND_FOLLOWERS}"
+            if plan.is_led
+            else _describe_how_many_pods_fit(opinion)
+        )
+        finding = _build_room_finding(
+            status, summary, *refusal_cause_clauses(analysis), *_flavor_restriction_clauses(case)
+        )
+        is_no_gang = plan.gang or (queued_workload(case) is not None and can_bind_pods_one_by_one(case))
+        group = (
+            None if is_no_gang and pods_make_room_for_successors(case) else before.group_of(plan.entity.name)
+        )
+        finding = with_cause_objects_and_resource(
+            _with_never_fits_flag(finding, never_fits(before, plan.pods, group)), analysis
+        )
+        yield with_stalled_node_users(case, finding, plan.pods) if finding.is_blocking else finding
 
 
-def _with_never_flag(found: Finding, never: bool) -> Finding:
-    return replace(found, never=never, is_used_by_others=not never)
+def _with_never_fits_flag(finding: Finding, never: bool) -> Finding:
+    return replace(finding, never=never, is_used_by_others=not never)
 
 
-def _kueue_changes_room(case: Case) -> bool:
+def _does_admission_affect_fit(case: Case) -> bool:
     if (queued := queued_workload(case)) is None:
         return False
     from ganger.why.case.kueue.placing import admission_affects_placement
@@ -157,7 +173,7 @@ def _room_if_admitted_findings(unit: SchedulingUnit, system: "GangSystemAdapter"
         yield _cannot_tell_finding(unknown)
     elif opinion is None:
         if shortage := describe_total_shortage(cluster, state, group):
-            yield _room_finding(status, "there is no room for it", (shortage,))
+            yield _build_room_finding(status, "there is no room for it", (shortage,))
     elif not opinion.refuses:
         yield _gated_gang_fits_finding(unit, system, opinion)
     elif victims := opinion.decision.attempt.victims:
@@ -166,36 +182,47 @@ def _room_if_admitted_findings(unit: SchedulingUnit, system: "GangSystemAdapter"
             if system.schedules
             else ""
         )
-        found = _room_by_preemption_finding(len(victims), then, status if then else Effect.CLEARED)
-        yield replace(found, agrees=unit.dry_run.agrees_with_scheduler or None)
+        finding = _room_by_preemption_finding(len(victims), then, status if then else Effect.CLEARED)
+        yield replace(finding, agrees=unit.dry_run.agrees_with_scheduler or None)
     else:
-        found = _room_finding(status, _describe_room(opinion), *cause_clauses(unit.dry_run.refusal_analysis))
+        finding = _build_room_finding(
+            status,
+            _describe_how_many_pods_fit(opinion),
+            *refusal_cause_clauses(unit.dry_run.refusal_analysis),
+        )
         # The Pods that were tried include those that are not made yet.
         tried = [opinion.before.pods[key] for key in opinion.decision.pods]
-        found = _with_never_flag(found, never_fits(opinion.before, tried, group))
+        finding = _with_never_fits_flag(finding, never_fits(opinion.before, tried, group))
         yield replace(
-            with_cause_details(found, unit.dry_run.refusal_analysis),
+            with_cause_objects_and_resource(finding, unit.dry_run.refusal_analysis),
             agrees=unit.dry_run.agrees_with_scheduler or None,
         )
 
 
-def _gated_gang_fits_finding(unit: SchedulingUnit, system: "GangSystemAdapter", opinion: Opinion) -> Finding:
-    if fields := unit.dry_run.unread_fields:
+def _gated_gang_fits_finding(
+    unit: SchedulingUnit, system: "GangSystemAdapter", opinion: DryRunDecision
+) -> Finding:
+    if fields := unit.dry_run.unmodelled_fields_reason:
         return _cannot_tell_finding(
-            f"{opinion.room_text} by the rules that ganger models, but {fields.text}", fields.names
+            f"{opinion.fitting_pods_text} by the rules that ganger models, but {fields.text}", fields.names
         )
-    found = replace(
-        _room_finding(Effect.CLEARED, _describe_room(opinion), (opinion.room_text,)),
+    finding = replace(
+        _build_room_finding(
+            Effect.CLEARED, _describe_how_many_pods_fit(opinion), (opinion.fitting_pods_text,)
+        ),
         agrees=unit.dry_run.agrees_with_scheduler or None,
     )
-    if not (found.agrees and system.schedules):
-        return found
-    clauses = (f"{FITS_NOW}: {opinion.room_text}",), (f"{system.system} has not let it into its queue since",)
-    return replace(found, code="scheduling.fitsNow", clauses=clauses)
+    if not (finding.agrees and system.schedules):
+        return finding
+    clauses = (
+        (f"{FITS_NOW}: {opinion.fitting_pods_text}",),
+        (f"{system.system} has not let it into its queue since",),
+    )
+    return replace(finding, code="scheduling.fitsNow", clauses=clauses)
 
 
-def _describe_room(opinion: Opinion) -> str:
-    """`there is room on the nodes for its 2 Pods`, or `there is room for only 1 of its 2 Pods`."""
+def _describe_how_many_pods_fit(opinion: DryRunDecision) -> str:
+    """Return text like `there is room for only 1 of its 2 Pods`."""
     decision = opinion.decision
     wanted = len(decision.pods)
     leaves = (each for each in decision.attempt.groups if each.group.startswith(f"{POD_GROUP}/"))
@@ -219,11 +246,12 @@ def _room_by_preemption_finding(victims: int, then: str, status: Effect) -> Find
 
 def _cannot_tell_finding(why: str, names: tuple[str, ...] = ()) -> Finding:
     return replace(
-        _room_finding(Effect.UNKNOWN, "ganger cannot tell whether there is room", (why,)), not_judged=names
+        _build_room_finding(Effect.UNKNOWN, "ganger cannot tell whether there is room", (why,)),
+        not_judged=names,
     )
 
 
-def _room_finding(status: Effect, summary: str, *clauses: Phrase) -> Finding:
+def _build_room_finding(status: Effect, summary: str, *clauses: Phrase) -> Finding:
     return Finding(
         code=Code.SCHEDULING_ROOM, status=status, summary=(summary,), clauses=clauses, is_used_by_others=True
     )

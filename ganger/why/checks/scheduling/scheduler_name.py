@@ -24,7 +24,7 @@ from ganger.why.checks.binding.kai_binder import waits_for_kai_binder
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.node_health import is_pod_running_well, read_pod_log_remedy
 from ganger.why.checks.common.pod_faults import untested_remedy
-from ganger.why.checks.common.program_logs import check_program_runs_remedy, scheduler_program
+from ganger.why.checks.common.program_logs import check_program_runs_remedy, scheduler_component
 from ganger.why.checks.queue.gang_queue_verdicts import is_blocked_by_gang_queue
 from ganger.why.checks.scheduling.unplaced_pods import UnplacedPods, change_pod_spec_remedy, unplaced_pods
 
@@ -35,7 +35,7 @@ _BUILT_IN_API_VERSIONS: Final = ("v1", "apps/v1", "batch/v1")
 """The controllers of these kinds make no PodGroup of another system. An operator may."""
 
 
-class UnservedScheduler(Check):
+class AbsentSchedulerCheck(Check):
     codes = (Code.SCHEDULING_NO_SCHEDULER,)
     tells_equal_jobs_apart = True
 
@@ -105,19 +105,19 @@ def _installation_evidence(case: Case, name: str) -> Iterator[Phrase]:
             " runs" if is_pod_running_well(case, pod) else " exists, but does not run",
         )
     if (
-        last := _last_event_times(case.state).get(name)
+        last := _last_event_time_by_reporter(case.state).get(name)
     ) is not None and case.now - last < _RESPONSE_TIMEOUT_US:
         yield (f"it wrote an Event {format_duration(max(case.now - last, 0))} ago",)
-    if (unit := case.unit) and unit.group and (by := unit.reported.system) and name in by.schedulers:
+    if (unit := case.unit) and unit.group and (by := unit.reported.gang_system) and name in by.schedulers:
         owners = case.trial().manifest_at(unit.group.manifest)["metadata"].get("ownerReferences") or ()
         if any(each.get("apiVersion") in _BUILT_IN_API_VERSIONS for each in owners):
             yield (f"{by.system} seems to have created the PodGroup of this job",)
 
 
 def _silent_scheduler_finding(case: Case, name: str, finding: Finding, signs: Sequence[Phrase]) -> Finding:
-    """`finding` without the guess that the scheduler is absent."""
+    """Reword `finding` for a scheduler that is installed, as `signs` show, but has not answered."""
     pod, yet = _find_scheduler_pod(case, name), " yet" if finding.status is Effect.WAITS else ""
-    check = replace(check_program_runs_remedy(case, scheduler_program(name)), kind="startScheduler")
+    check = replace(check_program_runs_remedy(case, scheduler_component(name)), kind="startScheduler")
     return replace(
         finding,
         summary=(f"its scheduler {name} has not answered{yet}",),
@@ -140,8 +140,7 @@ def _pods_named_like_schedulers(state: State) -> list[Pod]:
 
 
 @once_per_state
-def _last_event_times(state: State) -> Mapping[str, int]:
-    """Return when each program last wrote an Event that is stored."""
+def _last_event_time_by_reporter(state: State) -> Mapping[str, int]:
     kept = (each.manifest for each in state.read_objects.get(KUBE_EVENT.name, {}).values())
     return dict(sorted((each["by"], each["last"]) for each in kept))
 
@@ -171,7 +170,7 @@ def _is_scheduler_active(case: Case, name: str, unplaced: UnplacedPods) -> bool:
     if (
         (unit := case.unit)
         and unit.reported.admitted
-        and (by := unit.reported.system)
+        and (by := unit.reported.gang_system)
         and name in by.schedulers
     ):
         last = last or 0  # it has let the gang into its queue

@@ -27,7 +27,7 @@ _NODE_CAUSES: Final = (CauseKind.RESOURCES, CauseKind.TAINTS, CauseKind.TOPOLOGY
 _TOLERATE_UNREACHABLE: Final = Toleration(UNREACHABLE_KEY, "Exists", "", "")
 
 
-class BlockedByTerminatingPods(Check):
+class BlockedByTerminatingPodsCheck(Check):
     """The capacity that the Pods need is used by Pods which were deleted, and do not end."""
 
     codes = ("scheduling.heldByTerminating",)
@@ -68,7 +68,7 @@ def _terminating_pods(state: State) -> list[Pod]:
 
 
 def _blocking_stuck_pods(case: Case, stuck: list[Pod]) -> list[Pod]:
-    """Those of `stuck` that must end so that the job has room; none if it has none without all of them."""
+    """Return those of `stuck` that must end for the job to fit; none if even all are not enough."""
     if not stuck or not (pods := unbound_pods(case)):
         return []
     needed = needed_pod_count(case.job)
@@ -98,7 +98,7 @@ def _with_unreachable_toleration(pod: Pod) -> Pod:
     return replace(pod, spec=replace(pod.spec, shape=shape))
 
 
-class StuckMembers(Check):
+class OwnPodsStuckTerminatingCheck(Check):
     """A Pod of the job itself was deleted and does not stop, so it is a lost member."""
 
     codes = (Code.SCHEDULING_MEMBER_STUCK,)

@@ -29,7 +29,7 @@ _WHY_NONE_IS_FREE: Final = (
 
 
 class UnplacedPods(NamedTuple):
-    """`pods` exist in the cluster or only in a plan. `is_ahead` if none is before the scheduler yet."""
+    """Pods that still need a node. With `is_ahead`, they are gated or do not exist yet."""
 
     pods: Sequence[Pod]
     is_ahead: bool
@@ -40,7 +40,7 @@ class UnplacedPods(NamedTuple):
 
 
 def unplaced_pods(case: Case) -> Iterator[UnplacedPods]:
-    """Yield the Pods that are before the scheduler, then the gated or missing ones; no empty batch."""
+    """Yield the pending Pods as one batch, then the gated or missing ones as another; no empty batch."""
     job = case.job
     if job.needed and len(job.bound) >= job.needed:
         return
@@ -48,10 +48,10 @@ def unplaced_pods(case: Case) -> Iterator[UnplacedPods]:
     if ready := [pod for pod in waiting if not pod.spec.gates]:
         yield UnplacedPods(ready, is_ahead=False)
     if case.shared is None and (len(ready) < len(waiting) or job.missing or (job.groups and not job.pods)):
-        from ganger.why.case.planned_pods import planned_job
+        from ganger.why.case.planned_pods import plan_job_with_all_pods
 
         known = {pod.key for pod in ready}
-        if later := [pod for pod in planned_job(case).pods if pod.key not in known]:
+        if later := [pod for pod in plan_job_with_all_pods(case).pods if pod.key not in known]:
             yield UnplacedPods(later, is_ahead=True)
 
 
@@ -102,15 +102,15 @@ def describe_pending_by_role(job: JobView, number: int) -> str:
     return its_pods_clause(number, roles[index].number).replace("Pod", f"{roles[index].name} Pod")
 
 
-def cause_clauses(analysis: Analysis) -> tuple[Phrase, ...]:
+def refusal_cause_clauses(analysis: Analysis) -> tuple[Phrase, ...]:
     """Return the clauses on what decided a refusal; without a cause, the message of the plugin."""
     if analysis.cause is None:
         return ((analysis.summary or analysis.note,),)
     return analysis.cause.clauses
 
 
-def with_cause_details(finding: Finding, analysis: Analysis) -> Finding:
-    """`finding` with the objects of the cause. Another check may know why a resource is short."""
+def with_cause_objects_and_resource(finding: Finding, analysis: Analysis) -> Finding:
+    """Add to `finding` the cause's objects and resource, and the remedy to create absent objects."""
     if (cause := analysis.cause) is None:
         return finding
     is_bare_shortage = cause.kind is CauseKind.RESOURCES and len(finding.clauses) == 1
@@ -118,12 +118,12 @@ def with_cause_details(finding: Finding, analysis: Analysis) -> Finding:
         finding,
         objects=tuple(map(Ref.parse, cause.objects)),
         resource=cause.resource,
-        remedies=(*finding.remedies, *create_absent_remedies(cause)),
+        remedies=(*finding.remedies, *create_missing_objects_remedies(cause)),
         repeats=_WHY_NONE_IS_FREE if is_bare_shortage else (),
     )
 
 
-def create_absent_remedies(cause: RootCause | None) -> tuple[Remedy, ...]:
+def create_missing_objects_remedies(cause: RootCause | None) -> tuple[Remedy, ...]:
     """Return the remedy to create the absent objects. It is untested: only the user knows their content."""
     if cause is None or not cause.absent:
         return ()

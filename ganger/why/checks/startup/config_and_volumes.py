@@ -9,19 +9,21 @@ from ganger.why.checks.common.pod_faults import PodFault, untested_remedy
 from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, describe_container
 
 
-class MissingConfiguration(StartupCheck):
+class MissingConfigMapOrSecret(StartupCheck):
     """A ConfigMap, a Secret or one of their keys is missing. ganger knows that from the kubelet alone."""
 
     codes = ("startup.configMissing", "startup.configInvalid")
 
     def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
-        container = next((each for each in stuck.containers if each.waits == kubelet.CONFIG_ERROR), None)
-        said = (
+        container = next(
+            (each for each in stuck.container_reports if each.waits == kubelet.CONFIG_ERROR), None
+        )
+        quote = (
             stuck.quote_kubelet(container.waits, container.message)
             if container
-            else stuck.setup_failure(case)
+            else stuck.mount_or_sandbox_warning(case)
         )
-        missing = kubelet.parse_missing_config(said.message) if said else None
+        missing = kubelet.parse_missing_config(quote.message) if quote else None
         if missing is None:
             if container is None:
                 return None
@@ -31,7 +33,7 @@ class MissingConfiguration(StartupCheck):
                 why = f"{describe_container(container)} has runAsNonRoot, and its image may run as root"
                 change = "set securityContext.runAsUser to a number other than 0 in the template"
             remedy = untested_remedy("fixTemplate", change)
-            return PodFault(self.codes[1], "cannot create a container", ((why,),), remedy, said)
+            return PodFault(self.codes[1], "cannot create a container", ((why,),), remedy, quote)
         source = Ref(missing.kind, case.ref.namespace, missing.name) if missing.name else f"a {missing.kind}"
         user = describe_container(container) if container else "a volume"
         lacks = f"has no key {missing.key}" if missing.key else "does not exist"
@@ -41,32 +43,30 @@ class MissingConfiguration(StartupCheck):
             f"cannot start without a {'key of a ' if missing.key else ''}{missing.kind}",
             ((source, f" {lacks}, and {user} needs it"),),
             (Remedy(kind="create", phrase=(change, source, ", or correct the name in the template")),),
-            said,
+            quote,
         )
 
 
 class VolumeNotMounted(StartupCheck):
-    """A volume cannot be attached to the node, or mounted there."""
-
     codes = ("startup.mountFailed", "startup.attachFailed")
 
     def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
-        said = stuck.setup_failure(case)
+        event = stuck.mount_or_sandbox_warning(case)
         if (
-            said is None
-            or said.reason not in kubelet.MOUNT_FAILURES
-            or kubelet.parse_missing_config(said.message)
+            event is None
+            or event.reason not in kubelet.MOUNT_FAILURES
+            or kubelet.parse_missing_config(event.message)
         ):
             return None
-        name = kubelet.parse_volume_name(said.message)
+        name = kubelet.parse_volume_name(event.message)
         volume = f"volume {name}" if name else "a volume"
         remedy = "check the volume, its server, and its driver on the node"
-        if kubelet.is_wrong_host_path(said.message):
+        if kubelet.is_wrong_host_path(event.message):
             code, verb, why = self.codes[0], "mount", f"the path of {volume} is missing or of another type"
             remedy = f"correct hostPath.path or hostPath.type of {volume}, or create the path on the node"
-        elif said.reason != kubelet.ATTACH_FAILED:
+        elif event.reason != kubelet.ATTACH_FAILED:
             code, verb, why = self.codes[0], "mount", f"the kubelet fails to mount {volume}"
-        elif kubelet.is_multi_attach_error(said.message):
+        elif kubelet.is_multi_attach_error(event.message):
             code, verb, why = (
                 self.codes[1],
                 "attach",
@@ -76,4 +76,4 @@ class VolumeNotMounted(StartupCheck):
         else:
             code, verb, why = self.codes[1], "attach", f"the driver fails to attach {volume}"
         remedies = untested_remedy("fixVolume", remedy, kubectl_on_object("describe", stuck.ref))
-        return PodFault(code, f"cannot {verb} a volume", ((why,),), remedies, said, names_nodes=True)
+        return PodFault(code, f"cannot {verb} a volume", ((why,),), remedies, event, names_nodes=True)

@@ -20,7 +20,7 @@ class CrashAtStart(StartupCheck):
     def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
         if stuck.status.get("reason") or stuck.pod.disruption is not None:
             return None  # it was ended from outside
-        container = next((each for each in stuck.containers if _is_crashing(case, stuck, each)), None)
+        container = next((each for each in stuck.container_reports if _is_crashing(case, stuck, each)), None)
         if container is None or (ended := container.failure or container.before) is None:
             return None
         is_init = container.is_init and not is_sidecar_of(case, stuck.pod, container)
@@ -30,18 +30,18 @@ class CrashAtStart(StartupCheck):
             else describe_container(container)
         )
         logs = kubectl("logs", stuck.pod.name, "-c", container.name, namespace=stuck.pod.namespace)
-        said = stuck.quote_kubelet(container.waits or ended.reason, ended.message or container.message)
+        quote = stuck.quote_kubelet(container.waits or ended.reason, ended.message or container.message)
         if ended.reason == kubelet.OOM_KILLED:
             why, remedy = (
                 "ran out of memory (OOMKilled)",
                 untested_remedy("fixTemplate", f"raise the memory limit of {name}"),
             )
         elif hook := kubelet.failed_post_start_event(case.kube_events_about(stuck.pod.uid)):
-            why, said = "was ended, since a postStart hook failed", hook
+            why, quote = "was ended, since a postStart hook failed", hook
             remedy = untested_remedy("fixTemplate", "correct the postStart hook")
         elif probe := kubelet.find_fatal_probe_event(case.kube_events_about(stuck.pod.uid), ended):
             which = f"{probe.message.partition(' ')[0].lower()} probe"
-            why, said = f"was stopped by the kubelet, since its {which} failed", probe
+            why, quote = f"was stopped by the kubelet, since its {which} failed", probe
             remedy = untested_remedy("fixProbe", f"correct the {which} of {name}, or give it more time", logs)
         else:
             why = "ends again and again" if ended.code < 0 else f"ended with exit code {ended.code}"
@@ -51,7 +51,7 @@ class CrashAtStart(StartupCheck):
             "failed in an init container" if is_init else "crashed at the start",
             ((f"{name} {why}",), *([] if container.failure else [(_RESTARTED,)])),
             remedy,
-            said,
+            quote,
             Effect.BLOCKS if container.failure or container.restarts > 1 else Effect.WAITS,
             since=container.began,
         )

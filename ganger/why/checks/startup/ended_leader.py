@@ -14,7 +14,7 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.reader import JobFacts, is_active
 from ganger.why.case.case import Case
-from ganger.why.checks.awaited.stalled_jobs import diagnose_leftovers
+from ganger.why.checks.awaited.stalled_jobs import diagnose_ended_job_leftovers
 from ganger.why.checks.check import Check
 from ganger.why.checks.started import enough_pods_run, is_pod_running
 
@@ -34,7 +34,7 @@ class EndedLeader(Check):
         if (facts := whole.job.parts[0].facts if whole.job.parts else None) is None:
             return
         if whole is case and facts.has_ended:
-            if facts.succeeded and (left := diagnose_leftovers(case)):
+            if facts.succeeded and (left := diagnose_ended_job_leftovers(case)):
                 yield Finding(
                     code=self.codes[1],
                     status=Effect.CLEARED,
@@ -59,7 +59,7 @@ class EndedLeader(Check):
             phrase = ("read in the log of ", ref, " why it ended without its workers")
             logs = kubectl("logs", pod.name, namespace=pod.namespace)
             remedies.append(Remedy(kind="readLogs", phrase=phrase, commands=(logs,)))
-        if (left := diagnose_leftovers(whole)) is not None:
+        if (left := diagnose_ended_job_leftovers(whole)) is not None:
             clauses.append(left.clause)
             remedies += [structs.replace(left.deletion, edits=())] if left.deletion else []
         elif facts.has_ended:
@@ -75,7 +75,7 @@ class EndedLeader(Check):
 
 
 def _find_ended_leader(case: Case, facts: JobFacts) -> tuple[str, Pod] | None:
-    """The leading role and its last Pod, if all its Pods have ended.
+    """Return the name and last Pod of a leading role (master, head) whose Pods have all ended, or None.
 
     A role that runs before the other roles may be meant to end first.
     """

@@ -44,7 +44,7 @@ class RuntimeFails(StartupCheck):
     codes = ("startup.sandboxFailed", "startup.runtimeFailed")
 
     def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
-        if container := next((each for each in stuck.containers if each.has_start_error), None):
+        if container := next((each for each in stuck.container_reports if each.has_start_error), None):
             ended = container.failure
             reason = ended.reason if ended else container.waits
             message = (ended.message if ended else "") or container.message
@@ -59,7 +59,7 @@ class RuntimeFails(StartupCheck):
                 stuck.quote_kubelet(reason, message),
                 names_nodes=True,
             )
-        event = stuck.setup_failure(case)
+        event = stuck.mount_or_sandbox_warning(case)
         if event is None or event.reason not in kubelet.SANDBOX_FAILURES:
             return None
         if handler := kubelet.parse_missing_runtime_handler(event.message):
@@ -85,12 +85,12 @@ class RuntimeFails(StartupCheck):
 
 
 class ImageNotPulled(StartupCheck):
-    """The kubelet cannot get the image of a container."""
-
     codes = ("startup.imagePull", "startup.invalidImageName", "startup.imageNeverPulled")
 
     def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
-        container = next((each for each in stuck.containers if each.waits in kubelet.IMAGE_FAILURES), None)
+        container = next(
+            (each for each in stuck.container_reports if each.waits in kubelet.IMAGE_FAILURES), None
+        )
         if container is None:
             return None
         quote, detail, cause = stuck.quote_kubelet(container.waits, container.message), "", None

@@ -52,7 +52,7 @@ class RejectedByKubelet(StartupCheck):
                 ),
                 *untested_remedy("repairNode", f"add {sysctl} to allowedUnsafeSysctls of the kubelet"),
             )
-        elif resource and _template_names_node(case, node):
+        elif resource and _template_sets_node_name(case, node):
             meaning += ", and nodeName in the template bypasses the scheduler"
             change = f"submit it again without nodeName, or with a lower request for {resource}"
             remedies = untested_remedy("fixTemplate", change)
@@ -78,7 +78,7 @@ class RejectedByKubelet(StartupCheck):
         )
 
 
-def _template_names_node(case: Case, node: str) -> bool:
+def _template_sets_node_name(case: Case, node: str) -> bool:
     roles = (role for part in case.job.parts if part.facts for role in part.facts.roles)
     return any(((role.template or {}).get("spec") or {}).get("nodeName") == node for role in roles)
 
@@ -103,10 +103,10 @@ class LostNode(StartupCheck):
             )
         if not was_running and is_node_ready(case, node):
             return None
-        fault, said = kubelet_reported_fault(case, node) or ("", None)
+        fault, quote = kubelet_reported_fault(case, node) or ("", None)
         why = f"the node {fault}" if fault else "the kubelet of the node is not ready, or does not answer"
         if was_running:
-            why, said = "the kubelet of the node does not answer, so the phase Running is out of date", None
+            why, quote = "the kubelet of the node does not answer, so the phase Running is out of date", None
         remedy = untested_remedy(
             "repairNode", "repair the node, or delete these Pods", kubectl("describe", "node", node)
         )
@@ -115,6 +115,6 @@ class LostNode(StartupCheck):
             f"{happens} on a node that is {'now unreachable' if was_running else 'not ready'}",
             ((why,),),
             remedy,
-            said,
+            quote,
             names_nodes=True,
         )

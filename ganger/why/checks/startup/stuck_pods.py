@@ -21,7 +21,7 @@ from ganger.why.checks.started import enough_pods_run, is_pod_running
 
 
 class StuckPod(NamedTuple):
-    """A Pod and its trimmed `status`, which is empty while its containers are being pulled or created.
+    """A bound Pod that does not run. Its trimmed `status` is empty while containers are pulled or created.
 
     `is_replaced`: the Pod that replaces it is on a node. `is_retried`: it is also the first failure there.
     """
@@ -36,7 +36,7 @@ class StuckPod(NamedTuple):
         return Ref.parse(self.pod.subject)
 
     @property
-    def containers(self) -> Iterable[ContainerReport]:
+    def container_reports(self) -> Iterable[ContainerReport]:
         return container_reports(self.status)
 
     def quote_kubelet(self, reason: str, message: str) -> Quoted | None:
@@ -46,9 +46,9 @@ class StuckPod(NamedTuple):
             Quoted(by=KUBELET, reason=reason, message=message, since=since, last=since) if message else None
         )
 
-    def setup_failure(self, case: Case) -> Quoted | None:
+    def mount_or_sandbox_warning(self, case: Case) -> Quoted | None:
         """The warning about its volumes or its sandbox, if no container has come further than that."""
-        is_further = any(each.is_running or each.waits or each.failure for each in self.containers)
+        is_further = any(each.is_running or each.waits or each.failure for each in self.container_reports)
         return (
             None
             if is_further or self.pod.phase != "Pending"

@@ -9,7 +9,7 @@ from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
 from ganger.why.checks.common.pod_faults import PodFault, untested_remedy
 from ganger.why.checks.started import enough_pods_are_bound, is_sidecar_of
-from ganger.why.checks.startup.config_and_volumes import MissingConfiguration, VolumeNotMounted
+from ganger.why.checks.startup.config_and_volumes import MissingConfigMapOrSecret, VolumeNotMounted
 from ganger.why.checks.startup.crash import CrashAtStart
 from ganger.why.checks.startup.image_and_runtime import ImageNotPulled, RuntimeFails
 from ganger.why.checks.startup.node_faults import LostNode
@@ -30,7 +30,7 @@ class InitContainerRuns(StartupCheck):
     codes = ("startup.initRunning",)
 
     def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
-        running = (each for each in stuck.containers if each.is_init and each.is_running)
+        running = (each for each in stuck.container_reports if each.is_init and each.is_running)
         container = next((each for each in running if not is_sidecar_of(case, stuck.pod, each)), None)
         if container is None or stuck.pod.phase != "Pending":
             return None
@@ -49,7 +49,7 @@ class InitContainerRuns(StartupCheck):
 _FAULT_CHECKS: Final = (
     LostNode(),
     ImageNotPulled(),
-    MissingConfiguration(),
+    MissingConfigMapOrSecret(),
     VolumeNotMounted(),
     RuntimeFails(),
     CrashAtStart(),
@@ -73,26 +73,26 @@ class StartupInProgress(StartupCheck):
         pod, events = stuck.pod, case.kube_events_about(stuck.pod.uid)
         if pod.terminal or any(check.find_fault(case, stuck) for check in _FAULT_CHECKS):
             return None
-        starting = (each for each in stuck.containers if each.is_init and each.is_running)
+        starting = (each for each in stuck.container_reports if each.is_init and each.is_running)
         if sidecar := next((each for each in starting if not each.has_passed_probe), None):
             why = f"sidecar {sidecar.name} has not passed its startup probe"
             said = kubelet.failed_startup_probe(events)
-            return _waiting_fault("startup.sidecarNotStarted", stuck, why, sidecar.began, said)
+            return _still_starting_fault("startup.sidecarNotStarted", stuck, why, sidecar.began, said)
         if pull := kubelet.ongoing_pull_event(events):
-            return _waiting_fault(
+            return _still_starting_fault(
                 "startup.pulling", stuck, "the kubelet is pulling an image", pull.since, pull
             )
-        hooked = next((each for each in stuck.containers if each.has_hook), None)
+        hooked = next((each for each in stuck.container_reports if each.has_hook), None)
         if hooked and (start := kubelet.last_start_event(events)):
             why = f"the postStart hook of {describe_container(hooked)} has not ended"
-            return _waiting_fault("startup.inHook", stuck, why, start.last, None)
+            return _still_starting_fault("startup.inHook", stuck, why, start.last, None)
         if pod.started_us is not None or stuck.status:
             why = "the kubelet is creating the containers, or pulling their images"
             why += f"; {describe_container(hooked)} also has a postStart hook" if hooked else ""
-            return _waiting_fault(
+            return _still_starting_fault(
                 "startup.creating", stuck, why, pod.started_us or 0, next(iter(events), None)
             )
-        if _lacks_statuses(case, stuck):
+        if _source_lacks_pod_status(case, stuck):
             why = "bound; cannot tell whether it runs, since the source has no status from the kubelet"
             return PodFault(
                 "startup.noStatus", "may not run", ((why,),), status=Effect.UNKNOWN, names_nodes=True
@@ -102,10 +102,12 @@ class StartupInProgress(StartupCheck):
             if pod.condition is None or is_snapshot_without_history(case.state)
             else pod.condition.since
         )
-        return _waiting_fault("startup.noWord", stuck, "the kubelet has reported nothing yet", bound, None)
+        return _still_starting_fault(
+            "startup.noWord", stuck, "the kubelet has reported nothing yet", bound, None
+        )
 
 
-def _waiting_fault(code: str, stuck: StuckPod, why: str, since: int, said: Quoted | None) -> PodFault:
+def _still_starting_fault(code: str, stuck: StuckPod, why: str, since: int, quote: Quoted | None) -> PodFault:
     remedy = untested_remedy(
         "wait",
         "wait; if it takes too long, read the Events of the Pod",
@@ -116,14 +118,14 @@ def _waiting_fault(code: str, stuck: StuckPod, why: str, since: int, said: Quote
         f"must wait for {_AWAITED[code]}",
         ((why,),),
         remedy,
-        said,
+        quote,
         Effect.WAITS,
         names_nodes=True,
         since=since,
     )
 
 
-def _lacks_statuses(case: Case, stuck: StuckPod) -> bool:
+def _source_lacks_pod_status(case: Case, stuck: StuckPod) -> bool:
     """Return True if the source omits kubelet statuses, as audit logs and stripped files can."""
     if (observed := case.state.observed) is None:
         return False

@@ -13,11 +13,11 @@ from ganger.domain.nodes.pods_that_fit import NodeRoom
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 from ganger.why.explaining.misfits.nearly_suitable import NearNode, near_node_clauses, suitability_for_pod
-from ganger.why.explaining.topology_domains import kind_of_domain
+from ganger.why.explaining.topology_domains import domain_noun
 
 
-class ClosedDomain(NamedTuple):
-    """A domain that lacks room for `missing` Pods, and its closed `nodes`, those with the most room first."""
+class DomainWithClosedNodes(NamedTuple):
+    """A domain that lacks room for `missing` Pods. `nodes` are tainted or cordoned, most room first."""
 
     name: str
     missing: int
@@ -37,19 +37,19 @@ class ClosedDomain(NamedTuple):
         return nodes if room >= self.missing else []
 
 
-def closed_domains_of(state: State, group: Group, pod: Pod, now: int) -> list[ClosedDomain]:
-    """`closed_domains` for the topology constraint of `group`. It counts the waiting Pods like `pod`."""
+def closed_domains_for_group(state: State, group: Group, pod: Pod, now: int) -> list[DomainWithClosedNodes]:
+    """Return the domains where the Pods of `group` like `pod` fit only with tainted or cordoned nodes."""
     if group.topology_key is None or (nodes := suitability_for_pod(state, pod, now)) is None:
         return []
     leaves = [state.members_of(leaf) for leaf in state.leaf_group_keys(group.kind, group.key)]
     needed = sum(state.pods[key].spec.shape == pod.spec.shape for each in leaves for key in each.pending)
     if group.kind == POD_GROUP:
         needed = min(needed, group.min_count - len(state.members_of(group.key).bound))
-    return closed_domains(nodes.room_around_closed_nodes(group.topology_key), needed)
+    return domains_needing_closed_nodes(nodes.room_around_closed_nodes(group.topology_key), needed)
 
 
-def closed_domains(nodes: Iterable[NodeRoom], needed: int) -> list[ClosedDomain]:
-    """The domains that need their closed nodes for `needed` Pods, the nearest to fitting first.
+def domains_needing_closed_nodes(nodes: Iterable[NodeRoom], needed: int) -> list[DomainWithClosedNodes]:
+    """Return the domains where `needed` Pods fit only with tainted or cordoned nodes, the nearest first.
 
     Such a domain would have enough room now with these nodes, or is too small without them even when empty.
     A busy domain without any open node is left out: it is most likely another team's pool.
@@ -62,7 +62,7 @@ def closed_domains(nodes: Iterable[NodeRoom], needed: int) -> list[ClosedDomain]
         usable = [each for each in every if not each.is_closed]
         closed = [each for each in every if each.is_closed and each.if_empty]
         closed.sort(key=lambda each: (-each.now, each.node.name))
-        domain = ClosedDomain(name, max(needed - sum(each.now for each in usable), 1), closed)
+        domain = DomainWithClosedNodes(name, max(needed - sum(each.now for each in usable), 1), closed)
         size, whole_size = (sum(each.if_empty for each in some) for some in (usable, every))
         if domain.fits_if_opened or 0 < size < needed <= whole_size:
             domains.append(domain)
@@ -70,13 +70,13 @@ def closed_domains(nodes: Iterable[NodeRoom], needed: int) -> list[ClosedDomain]
 
 
 def closed_node_clauses(
-    domain: ClosedDomain, key: str | None, tolerations: Sequence[Toleration]
+    domain: DomainWithClosedNodes, key: str | None, tolerations: Sequence[Toleration]
 ) -> list[Phrase]:
     """Return clauses like `in rack r1, n3 has the taint …`. Without `key`, all nodes are one domain."""
     first, *more = near_node_clauses(
         (_closed_node_obstacle(each.node, tolerations) for each in domain.nodes), most=2
     )
-    return [(f"in {kind_of_domain(key)} {domain.name}, ", *first) if key else first, *more]
+    return [(f"in {domain_noun(key)} {domain.name}, ", *first) if key else first, *more]
 
 
 def _closed_node_obstacle(node: NodeFacts, tolerations: Sequence[Toleration]) -> NearNode:

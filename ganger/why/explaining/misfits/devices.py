@@ -53,7 +53,7 @@ def device_obstacles(state: State, shape: ShapeFinding, now: int) -> list[ClaimO
     claimant = claims_that_can_be_evaluated(state, pod)
     if not (claimant.entries or claimant.extended):
         return []
-    if unusable := list(_unusable_device_claims(state, pod)):
+    if unusable := list(_unusable_claim_obstacles(state, pod)):
         return unusable
     turn = first_unfit_pod(state, entity, now, shape.pods)
     if turn is None or turn.usage.claims is None:
@@ -65,7 +65,7 @@ def device_obstacles(state: State, shape: ShapeFinding, now: int) -> list[ClaimO
 
 
 class _DeviceRefusal:
-    """The devices as they are in the `turn` of a Pod which fits on no node."""
+    """Explains why a Pod gets its devices on no node, as they are when the Pod is tried."""
 
     def __init__(self, state: State, turn: TriedPod, cycle: DeviceCycle) -> None:
         self._state, self._turn, self._cycle = state, turn, cycle
@@ -75,11 +75,11 @@ class _DeviceRefusal:
 
     def obstacles(self) -> Iterator[ClaimObstacle]:
         if self._evaluation.failed:
-            yield from self._explain_first_error()
+            yield from self._explain_allocator_error()
         elif self._evaluation.prefilter is None and (refused := self._refused_nodes()):
             yield from self._explain_allocated_claims(refused)
             yield from self._explain_closest_node(refused)
-            yield from islice(self._explain_other_filters(), _MAX_REASONS)
+            yield from islice(self._explain_nodes_with_devices(), _MAX_REASONS)
 
     def _refused_nodes(self) -> list[NodeFacts]:
         """The nodes which the plugin has refused. If it saw none: all nodes, if it would refuse them all."""
@@ -97,7 +97,7 @@ class _DeviceRefusal:
             if (cause := self._cycle.explain_unallocatable(self._pod, node))
         )
 
-    def _explain_first_error(self) -> Iterator[ClaimObstacle]:
+    def _explain_allocator_error(self) -> Iterator[ClaimObstacle]:
         reached = compress(
             self._nodes, run_filters(self._turn.usage, self._turn.shape.without_claims).feasible
         )
@@ -109,15 +109,15 @@ class _DeviceRefusal:
         if cause is None or cause.error is None:
             yield ClaimObstacle("its selectors and constraints take too many steps on all nodes together")
             return
-        (found,) = cause.alternatives
+        (unserved,) = cause.alternatives
         failures = (
             f"for device {device.id.name} on {node.name}, {_describe_selector_result(device, why)}"
-            for device, why in found.obstacles
+            for device, why in unserved.obstacles
             if isinstance(why, NotSelected) and why.error and why.error in cause.error
         )
         text = next(failures, f"on {node.name}, {cause.error}")
-        yield _claim_obstacle(
-            self._state, cause.claim, f"(request {found.request.name}) stops the attempt: {text}"
+        yield _obstacle_naming_claim(
+            self._state, cause.claim, f"(request {unserved.request.name}) stops the attempt: {text}"
         )
 
     def _explain_allocated_claims(self, refused: list[NodeFacts]) -> Iterator[ClaimObstacle]:
@@ -129,15 +129,15 @@ class _DeviceRefusal:
             where = f"only {first_few(compress_names(nodes))}" if nodes else "no node"
             is_stored = self._state.devices.claims[claim.key].allocation is not None
             how = "is already allocated" if is_stored else "is shared with a member which was placed first"
-            yield _claim_obstacle(self._state, claim.key, f"{how}, and {where} can use its devices")
+            yield _obstacle_naming_claim(self._state, claim.key, f"{how}, and {where} can use its devices")
 
     def _explain_closest_node(self, refused: list[NodeFacts]) -> Iterator[ClaimObstacle]:
-        if (closest := self._closest_node(refused)) is None:
+        if (closest := self._node_lacking_least(refused)) is None:
             return
         node, cause = closest
         for found in cause.alternatives:
-            text = f"(request {found.request.name}) {_describe_shortfall(found, node)}"
-            yield _claim_obstacle(self._state, cause.claim, text)
+            text = f"(request {found.request.name}) {_describe_device_shortfall(found, node)}"
+            yield _obstacle_naming_claim(self._state, cause.claim, text)
             yield from _explain_devices_in_use(self._state, self._cycle, self._turn.pod, found, node)
             yield from map(ClaimObstacle, _describe_unusable_devices(found, node))
         for pools, flaw in ((cause.incomplete_pools, "incomplete"), (cause.invalid_pools, "invalid")):
@@ -146,7 +146,7 @@ class _DeviceRefusal:
                     f"the ResourceSlices of pool {pool} are {flaw}, so its devices do not count"
                 )
 
-    def _closest_node(self, refused: list[NodeFacts]) -> tuple[str, Unallocatable] | None:
+    def _node_lacking_least(self, refused: list[NodeFacts]) -> tuple[str, Unallocatable] | None:
         """The node which lacks least. Of equals, one on which other Pods use devices."""
         causes, with_devices = [], 0
         for node, cause in self._causes_by_node(refused):
@@ -161,17 +161,17 @@ class _DeviceRefusal:
         return max(
             (
                 cause.served,
-                _count_matching_devices(found) >= (found.request.count or 1),
-                len(found.usable),
-                _count_matching_devices(found),
-                any(holders(device.id) for device, _ in found.obstacles),
+                _count_matching_devices(unserved) >= (unserved.request.count or 1),
+                len(unserved.usable),
+                _count_matching_devices(unserved),
+                any(holders(device.id) for device, _ in unserved.obstacles),
                 len(cause.incomplete_pools + cause.invalid_pools),
-                len(found.obstacles),
+                len(unserved.obstacles),
             )
-            for found in cause.alternatives
+            for unserved in cause.alternatives
         )
 
-    def _explain_other_filters(self) -> Iterator[ClaimObstacle]:
+    def _explain_nodes_with_devices(self) -> Iterator[ClaimObstacle]:
         """The nodes which have the devices, with what is in the way there. Later filters come first."""
         demand = self._cycle.pre_filter(self._pod)
         assert demand is not None, "the plugin has refused nodes"
@@ -197,12 +197,12 @@ class _DeviceRefusal:
 
 
 def _explain_devices_in_use(
-    state: State, cycle: DeviceCycle, pod: Pod, found: UnservedRequest, node: str
+    state: State, cycle: DeviceCycle, pod: Pod, unserved: UnservedRequest, node: str
 ) -> Iterator[ClaimObstacle]:
     """Describe who uses the devices of `node`: other Pods, members placed in `cycle`, or `pod` itself."""
     in_use: list[list[str]] = []
     members = own = 0
-    for device, why in found.obstacles:
+    for device, why in unserved.obstacles:
         claims = [holder.claim for holder in state.devices.usage.users_of(device.id)]
         if claims and isinstance(why, DeviceInUse | CapacityShort):
             in_use.append(claims)
@@ -246,33 +246,33 @@ def _claim_consumers(state: State, claim: ResourceClaimFacts) -> Iterator[Pod | 
 # What a request finds among the devices of one node, as clauses of a sentence.
 
 
-def _count_matching_devices(found: UnservedRequest) -> int:
+def _count_matching_devices(unserved: UnservedRequest) -> int:
     """Count the devices of the node that the selectors accept, free or not."""
-    return len(found.usable) + sum(not isinstance(why, kinds.NotSelected) for _, why in found.obstacles)
+    return len(unserved.usable) + sum(not isinstance(why, kinds.NotSelected) for _, why in unserved.obstacles)
 
 
-def _describe_shortfall(found: UnservedRequest, node: str) -> str:
-    request, count = found.request, _count_matching_devices(found)
+def _describe_device_shortfall(unserved: UnservedRequest, node: str) -> str:
+    request, count = unserved.request, _count_matching_devices(unserved)
     asked = "all matching devices" if request.count is None else count_noun(request.count, "device")
     needs = f"needs {asked} of DeviceClass {request.device_class}"
     if not count:
         return f"{needs}, and {node} has no matching device"
-    only_in_use = all(isinstance(why, kinds.NotSelected | kinds.DeviceInUse) for _, why in found.obstacles)
-    return f"{needs}, and {node} has {len(found.usable)} of {count} {'free' if only_in_use else 'usable'}"
+    only_in_use = all(isinstance(why, kinds.NotSelected | kinds.DeviceInUse) for _, why in unserved.obstacles)
+    return f"{needs}, and {node} has {len(unserved.usable)} of {count} {'free' if only_in_use else 'usable'}"
 
 
-def _describe_unusable_devices(found: UnservedRequest, node: str) -> Iterator[str]:
+def _describe_unusable_devices(unserved: UnservedRequest, node: str) -> Iterator[str]:
     """Describe why devices do not serve the request, apart from those which are in use.
 
     Devices of other classes are named only if the node has no others.
     """
     of_class = [
         (device, why)
-        for device, why in found.obstacles
+        for device, why in unserved.obstacles
         if not (isinstance(why, kinds.NotSelected) and why.device_class)
     ]
     alike: dict[str, list[str]] = {}
-    for device, why in of_class if of_class or found.usable else found.obstacles:
+    for device, why in of_class if of_class or unserved.usable else unserved.obstacles:
         if text := _describe_device_obstacle(device, why):
             alike.setdefault(text, []).append(device.id.name)
     for text, names in list(alike.items())[:_MAX_CLAUSES]:
@@ -323,22 +323,22 @@ def cause_of_claim_gate(state: State, entity: Entity) -> RootCause | None:
     if entity.gate is None or entity.gate.plugin != DynamicResources.name:
         return None
     for pod in state.pending_pods_of(entity):
-        for found in _missing_claims(state, pod):
+        for obstacle in _missing_claim_obstacles(state, pod):
             groups = (
                 () if pod.group is None else state.forest.ancestor_chain(POD_GROUP.name, pod.group).groups
             )
             return RootCause(
                 kind=CauseKind.RESOURCE_CLAIMS,
                 path=tuple(each.subject for each in reversed(groups)) or (pod.subject,),
-                clauses=(phrase("" if entity.is_pod else f"{pod.name} cannot be tried: ", found.text),),
-                objects=found.objects,
-                absent=found.absent,
+                clauses=(phrase("" if entity.is_pod else f"{pod.name} cannot be tried: ", obstacle.text),),
+                objects=obstacle.objects,
+                absent=obstacle.absent,
                 pods=(pod.name,),
             )
     return None
 
 
-def _missing_claims(state: State, pod: Pod) -> Iterator[ClaimObstacle]:
+def _missing_claim_obstacles(state: State, pod: Pod) -> Iterator[ClaimObstacle]:
     claimant = claims_that_can_be_evaluated(state, pod)
     names = claimant.claim_names_by_entry()
     for entry in claimant.entries:
@@ -346,7 +346,7 @@ def _missing_claims(state: State, pod: Pod) -> Iterator[ClaimObstacle]:
             if (claim := state.devices.claims.get(f"{pod.namespace}/{name}")) is None:
                 yield _missing_object_obstacle(f"ResourceClaim {name}", pod)
             elif claim.deleting:
-                yield _claim_obstacle(state, claim.key, "is being deleted")
+                yield _obstacle_naming_claim(state, claim.key, "is being deleted")
         elif entry.name not in names and f"{pod.namespace}/{entry.template}" not in state.devices.templates:
             yield _missing_object_obstacle(f"ResourceClaimTemplate {entry.template}", pod)
 
@@ -355,8 +355,8 @@ def _missing_object_obstacle(name: str, pod: Pod) -> ClaimObstacle:
     return ClaimObstacle(f"{name} does not exist in namespace {pod.namespace}", absent=(name,))
 
 
-def _unusable_device_claims(state: State, pod: Pod) -> Iterator[ClaimObstacle]:
-    yield from _missing_claims(state, pod)
+def _unusable_claim_obstacles(state: State, pod: Pod) -> Iterator[ClaimObstacle]:
+    yield from _missing_claim_obstacles(state, pod)
     for name in filter(None, claims_that_can_be_evaluated(state, pod).claim_names_by_entry().values()):
         claim = state.devices.claims.get(f"{pod.namespace}/{name}")
         if claim is None or claim.allocation is not None:
@@ -365,10 +365,10 @@ def _unusable_device_claims(state: State, pod: Pod) -> Iterator[ClaimObstacle]:
             if request.device_class not in state.devices.classes:
                 absent = f"DeviceClass {request.device_class}"
                 text = f"(request {request.name}) needs {absent}, which does not exist"
-                yield _claim_obstacle(state, claim.key, text)._replace(absent=(absent,))
+                yield _obstacle_naming_claim(state, claim.key, text)._replace(absent=(absent,))
 
 
-def _claim_obstacle(state: State, key: str, text: str) -> ClaimObstacle:
+def _obstacle_naming_claim(state: State, key: str, text: str) -> ClaimObstacle:
     """A sentence that begins with a claim. The one for extended resources exists only after a decision."""
     if key not in state.devices.claims:
         return ClaimObstacle(f"the claim for its extended resources {text}")

@@ -62,7 +62,7 @@ class NearNode(NamedTuple):
     use: Phrase = ()
 
     @property
-    def effort(self) -> int:
+    def change_effort_rank(self) -> int:
         """Return the rank of the change that the node needs; the smallest change is 0."""
         if self.kind is CauseKind.CORDONS:
             return 0
@@ -103,7 +103,7 @@ class NodeSuitability:
             self.allowed = self.allowed & ~np.isin(self._usage.names, list(self.avoided))
 
     @cached_property
-    def refused_by(self) -> defaultdict[str, Mask]:
+    def refused_nodes_by_filter(self) -> defaultdict[str, Mask]:
         """The nodes that each filter rules out, regardless of the others. A cordon is not a taint as well."""
         usage, shape, found = self._usage, self._shape, defaultdict[str, Mask](lambda: self.allowed & False)
         for verdict in all_filter_verdicts(usage, shape):
@@ -113,15 +113,18 @@ class NodeSuitability:
             tainted[row] = taints.describe_blocking_trait(usage.columns.facts[row], shape) is not None
         return found
 
-    def gain_without_filter(self, reason: NodeReason) -> int:
+    def extra_pods_without_filter(self, reason: NodeReason) -> int:
         """Count the further Pods that would fit if only the filter of `reason` were out of the way.
 
         For resources, that is on empty nodes. A selector is not in the way if it selects a node that is large
         enough. Nodes that `reason` counts beyond those in the State were closed by members of the group.
         """
-        own, usage = self.refused_by[reason.filter], self._usage
-        alone = sum(mask.astype(np.int64) for mask in self.refused_by.values()) == own
-        free, empty = self._pods_fitting(usage.free), self._pods_fitting(usage.allocatable.__getitem__)
+        own, usage = self.refused_nodes_by_filter[reason.filter], self._usage
+        alone = sum(mask.astype(np.int64) for mask in self.refused_nodes_by_filter.values()) == own
+        free, empty = (
+            self._count_fitting_per_node(usage.free),
+            self._count_fitting_per_node(usage.allocatable.__getitem__),
+        )
         if reason.filter == NodeResourcesFit.name:
             is_one_each = self._shape.host_ports or relevant_topology_counts(usage, self._shape) is not None
             return int((empty - free)[alone & own if is_one_each else alone].sum())
@@ -129,7 +132,7 @@ class NodeSuitability:
             return 0
         return int(free[alone & own].sum()) + max(reason.count - int(own.sum()), 0)
 
-    def _pods_fitting(self, amounts: Callable[[int], AmountArray]) -> AmountArray:
+    def _count_fitting_per_node(self, amounts: Callable[[int], AmountArray]) -> AmountArray:
         """Count the Pods that each node has resources for, if it has the `amounts` of a column."""
         limits, columns = np.full(len(self._usage), _UNLIMITED), self._usage.columns.column
         resources = (
@@ -142,10 +145,9 @@ class NodeSuitability:
     @cached_property
     def _unusable_nodes(self) -> Mask:
         """The nodes that the Pod may not use, by their own facts or by a pod affinity."""
-        return ~self.allowed | self.refused_by[InterPodAffinity.name]
+        return ~self.allowed | self.refused_nodes_by_filter[InterPodAffinity.name]
 
-    def free(self, resource: str) -> AmountArray:
-        """Return the free amount of `resource` on each node."""
+    def free_per_node(self, resource: str) -> AmountArray:
         column = self._usage.columns.column.get(resource)
         if column is None:
             return np.zeros(len(self._usage), dtype=np.int64)
@@ -153,37 +155,39 @@ class NodeSuitability:
         return free
 
     @property
-    def fits_elsewhere(self) -> bool:
-        """Whether a node that the Pod may not use has enough free."""
-        return bool((self.pods_per_node[self._unusable_nodes] > 0).any())
+    def fits_on_disallowed_node(self) -> bool:
+        return bool((self.fitting_pods_per_node[self._unusable_nodes] > 0).any())
 
     @cached_property
-    def pods_per_node(self) -> AmountArray:
-        """Return how many such Pods each node has enough resources for."""
+    def fitting_pods_per_node(self) -> AmountArray:
         return self._usage.count_fitting_pods(self._shape, slice(None), limit=_UNLIMITED)
 
     def lacks_pod_slots(self, count: int) -> bool:
         """Whether fewer than `count` such Pods fit, and more would fit with more Pod slots."""
         usage, slots = self._usage, self._usage.columns.column[PODS]
-        unlimited = self._pods_fitting(
+        unlimited = self._count_fitting_per_node(
             lambda column: usage.free(column) + (_UNLIMITED if column == slots else 0)
         )
-        return int(self.pods_per_node[self.allowed].sum()) < min(count, int(unlimited[self.allowed].sum()))
+        return int(self.fitting_pods_per_node[self.allowed].sum()) < min(
+            count, int(unlimited[self.allowed].sum())
+        )
 
     def largest_allocatable(self, resource: str) -> int:
         """The most of `resource` that a node has which the Pod may use, free or not."""
         column = self._usage.columns.column.get(resource)
         return 0 if column is None else int(self._usage.allocatable[column][self.allowed].max(initial=0))
 
-    def usable_free_amounts(self, found: ResourceFinding) -> FreeAmounts:
-        """Return the free amounts in `found`, without those on nodes that the Pod may not use."""
-        free = self.free(found.name)
+    def usable_free_amounts(self, finding: ResourceFinding) -> FreeAmounts:
+        """Return the free amounts in `finding`, without those on nodes that the Pod may not use."""
+        free = self.free_per_node(finding.name)
         elsewhere = free[self._unusable_nodes].tolist()
-        in_cluster, best = int(found.free_in_cluster), int(found.free_on_best_node)
+        in_cluster, best = int(finding.free_in_cluster), int(finding.free_on_best_node)
         if not any(elsewhere):
             return FreeAmounts(best, in_cluster, 0)
         if best <= max(elsewhere):
-            left = np.maximum(free - self.pods_per_node * int(found.asked), 0)[~self._unusable_nodes].tolist()
+            left = np.maximum(free - self.fitting_pods_per_node * int(finding.asked), 0)[
+                ~self._unusable_nodes
+            ].tolist()
             best = min(best, max(left, default=0))
         return FreeAmounts(best, max(in_cluster - sum(elsewhere), best), sum(elsewhere))
 
@@ -191,26 +195,32 @@ class NodeSuitability:
     def scarcest_resource(self) -> str | None:
         """The requested resource of which most nodes have too little: of those that are nearly suitable, else
         of all that the Pod may use. Of equals a GPU or the like. None if the Pod requests nothing."""
-        lacking = [each.resource for each in self.near_nodes]
+        lacking = [each.resource for each in self.nearly_suitable_nodes]
 
         def scarcity_key(name: str) -> tuple[int, int, tuple[int, str]]:
-            short = self.allowed & (self.free(name) < self._asked[name])
+            short = self.allowed & (self.free_per_node(name) < self._asked[name])
             return -lacking.count(name), -int(np.count_nonzero(short)), gpus_first_key(name)
 
         return min(self._asked, key=scarcity_key, default=None)
 
     @cached_property
-    def near_nodes(self) -> tuple[NearNode, ...]:
+    def nearly_suitable_nodes(self) -> tuple[NearNode, ...]:
         """The nearly suitable nodes, those first on which the smallest change is enough."""
         found = [*self._refused_by_one_filter(), *self._short_of_one_resource()]
         return tuple(
-            sorted((each for each in found if each.node not in self._held), key=lambda near: near.effort)
+            sorted(
+                (each for each in found if each.node not in self._held),
+                key=lambda near: near.change_effort_rank,
+            )
         )
 
     def room_around_closed_nodes(self, key: str) -> Iterator[NodeRoom]:
         """The nodes of each domain of `key` in which only a taint or a cordon excludes some node."""
         usage = self._usage
-        if_empty, domains = self._pods_fitting(usage.allocatable.__getitem__), usage.columns.domains(key)
+        if_empty, domains = (
+            self._count_fitting_per_node(usage.allocatable.__getitem__),
+            usage.columns.domains(key),
+        )
         suitable = (if_empty > 0) & (domains.of != NO_DOMAIN)
         closed = np.zeros_like(suitable)
         for verdict in node_eligibility(usage, self._shape).verdicts:
@@ -219,7 +229,7 @@ class NodeSuitability:
             else:
                 suitable &= ~verdict.refused_nodes
         for row in np.flatnonzero(suitable & np.isin(domains.of, domains.of[suitable & closed])).tolist():
-            node, now = usage.columns.facts[row], int(self.pods_per_node[row])
+            node, now = usage.columns.facts[row], int(self.fitting_pods_per_node[row])
             yield NodeRoom(node, node.labels[key], now, int(if_empty[row]), bool(closed[row]))
 
     def blocking_nominated_pods(self) -> list[Pod]:
@@ -242,7 +252,7 @@ class NodeSuitability:
 
     def _refused_by_one_filter(self) -> Iterator[NearNode]:
         filters = [each for each in NODE_FILTERS if self._usage.profile.has_filter(each.name)]
-        for row in np.flatnonzero(~self.allowed & (self.pods_per_node > 0))[:_MAX_NODES].tolist():
+        for row in np.flatnonzero(~self.allowed & (self.fitting_pods_per_node > 0))[:_MAX_NODES].tolist():
             node = self._usage.columns.facts[row]
             said = [
                 (each.cause, found)
@@ -256,18 +266,18 @@ class NodeSuitability:
     def _short_of_one_resource(self) -> Iterator[NearNode]:
         """The nodes that have at least half of what the Pod requests of one resource, and enough of all
         others."""
-        free = {name: self.free(name) for name in self._asked}
+        free = {name: self.free_per_node(name) for name in self._asked}
         lacking = sum((free[name] < asked).astype(np.int64) for name, asked in self._asked.items())
         for name, asked in self._asked.items():
             close = (free[name] < asked) & (free[name] * 2 >= asked)
             for row in np.flatnonzero(self.allowed & (lacking == 1) & close)[:_MAX_NODES].tolist():
-                yield self._resource_near_node(
+                yield self._near_node_short_of(
                     self._usage.columns.facts[row], name, int(free[name][row]), asked
                 )
 
-    def _resource_near_node(self, node: NodeFacts, resource: str, free: int, asked: int) -> NearNode:
+    def _near_node_short_of(self, node: NodeFacts, resource: str, free: int, asked: int) -> NearNode:
         whole = int(node.allocatable.get(resource, 0))
-        pods = self._resource_users(node.name, resource)
+        pods = self._pods_using_resource(node.name, resource)
         if whole < asked or not pods:
             has, _ = format_amount_pair(resource, free, asked)
             return NearNode(
@@ -280,7 +290,7 @@ class NodeSuitability:
         trait = NodeTrait("has", f"{has} of {of} {resource} free")
         return NearNode(node.name, CauseKind.RESOURCES, trait, resource, pods, use)
 
-    def _resource_users(self, node: str, resource: str) -> tuple[Pod, ...]:
+    def _pods_using_resource(self, node: str, resource: str) -> tuple[Pod, ...]:
         users = [pod for pod in self._pods_by_node.get(node, ()) if pod.spec.shape.requested(resource)]
         return tuple(sorted(users, key=lambda pod: (-pod.spec.shape.requested(resource), pod.key)))
 
@@ -305,7 +315,6 @@ def suitability_for_shape(state: State, shape: ShapeFinding, now: int) -> NodeSu
 
 
 def first_waiting_pod(state: State, shape: ShapeFinding) -> Pod | None:
-    """The first Pod of `shape` that still waits."""
     waiting = (state.pods[key] for key in shape.pods if key in state.pods)
     return next((pod for pod in waiting if pod.node is None and not pod.terminal), None)
 
@@ -324,13 +333,14 @@ def near_node_clauses(near: Iterable[NearNode], *, most: int = 4) -> list[Phrase
     for each in near:
         alike.setdefault((each.trait, each.use), []).append(each.node)
     said = [
-        (_describe_nodes(sorted(nodes), trait), *use) for (trait, use), nodes in list(alike.items())[:most]
+        (_describe_nodes_with_trait(sorted(nodes), trait), *use)
+        for (trait, use), nodes in list(alike.items())[:most]
     ]
     if left := sum(map(len, list(alike.values())[most:])):
         said.append((f"{left} more {by_count(left, 'node is', 'nodes are')} nearly suitable",))
     return said
 
 
-def _describe_nodes(nodes: Sequence[str], trait: NodeTrait) -> str:
+def _describe_nodes_with_trait(nodes: Sequence[str], trait: NodeTrait) -> str:
     verb, rest = trait
     return f"{first_few(compress_names(nodes))} {verb if len(nodes) == 1 else _PLURALS[verb]} {rest}"

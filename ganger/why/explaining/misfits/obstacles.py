@@ -15,31 +15,31 @@ from ganger.why.explaining.misfits.devices import device_obstacles
 from ganger.why.explaining.misfits.volumes import volume_obstacles
 
 
-def describe_obstacles(state: State, found: ShapeFinding, now: int) -> tuple[Phrase, ...]:
+def describe_obstacles(state: State, shape: ShapeFinding, now: int) -> tuple[Phrase, ...]:
     """A sentence for each rule that ruled out nodes for Pods of one shape, with the current rules and
     nodes."""
-    filters = dict.fromkeys(reason.filter for reason in found.nodes)
-    of_filters = (sentence for name in filters for sentence in filter_sentences(state, found, name))
-    of_claims = (*volume_obstacles(state, found, now), *device_obstacles(state, found, now))
+    filters = dict.fromkeys(reason.filter for reason in shape.nodes)
+    of_filters = (sentence for name in filters for sentence in explain_filter_refusal(state, shape, name))
+    of_claims = (*volume_obstacles(state, shape, now), *device_obstacles(state, shape, now))
     return (*of_filters, *(phrase(each.text) for each in of_claims))
 
 
-def filter_sentences(state: State, found: ShapeFinding, name: str) -> tuple[Phrase, ...]:
+def explain_filter_refusal(state: State, finding: ShapeFinding, name: str) -> tuple[Phrase, ...]:
     """The sentences of the filter `name`; none if its reasons are complete, as those for resources."""
     plugin = filter_named(name)
-    pod = next((state.pods[key] for key in found.pods if key in state.pods), None)
+    pod = next((state.pods[key] for key in finding.pods if key in state.pods), None)
     if plugin is None or pod is None:
         return ()
     ((_, shape),) = pods_with_shapes(state, [pod])
-    return tuple(map(phrase, plugin.explain(shape, _cluster_facts(state))))
+    return tuple(map(phrase, plugin.explain(shape, _nodes_and_affinity_pods(state))))
 
 
-def _cluster_facts(state: State) -> ClusterFacts:
+def _nodes_and_affinity_pods(state: State) -> ClusterFacts:
     nodes = [state.nodes.facts(name) for name in sorted(state.node_records)]
-    return ClusterFacts(nodes, _pods_with_rules(state), state.nodes.pods_on_nodes.namespaces)
+    return ClusterFacts(nodes, _bound_pods_with_affinity(state), state.nodes.pods_on_nodes.namespaces)
 
 
-def _pods_with_rules(state: State) -> Iterator[PodOnNode]:
+def _bound_pods_with_affinity(state: State) -> Iterator[PodOnNode]:
     for pod in state.pods.values():
         peer = pod.spec.shape.peer
         if pod.node is not None and not pod.terminal and peer is not None and peer.terms is not None:

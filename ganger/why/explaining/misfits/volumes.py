@@ -65,11 +65,11 @@ class PodWithVolumes(NamedTuple):
 
     @property
     def claims(self) -> list[VolumeClaimFacts]:
-        """Those of its claims that exist."""
+        """The Pod's PersistentVolumeClaims that exist."""
         return list(filter(None, map(self.state.volumes.claims.get, self.needs.claim_keys(self.pod.key))))
 
     def other_members(self) -> list[Pod]:
-        """The Pods that are tried together with it."""
+        """Return the other pending Pods of the same group or tree of groups."""
         entity = self.state.entity_of(self.pod)
         return (
             []
@@ -86,12 +86,11 @@ class PodWithVolumes(NamedTuple):
         ]
 
 
-def claim_obstacle(claim: VolumeClaimFacts, text: str, *more: str) -> ClaimObstacle:
-    """A sentence that begins with `claim` and goes on with `text`."""
-    return ClaimObstacle(f"PersistentVolumeClaim {claim.name} {text}", (_subject_of(claim), *more))
+def obstacle_naming_claim(claim: VolumeClaimFacts, text: str, *more: str) -> ClaimObstacle:
+    return ClaimObstacle(f"PersistentVolumeClaim {claim.name} {text}", (_claim_subject(claim), *more))
 
 
-def _subject_of(claim: VolumeClaimFacts) -> str:
+def _claim_subject(claim: VolumeClaimFacts) -> str:
     return f"PersistentVolumeClaim/{claim.key}"
 
 
@@ -134,13 +133,13 @@ def _explain_claims_in_use(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]:
     for claim in (each for each in waiting.claims if each.is_read_write_once_pod):
         if users := state.claims.cluster.users.get(claim.key):
             user = state.pods[min(users)]
-            yield claim_obstacle(
+            yield obstacle_naming_claim(
                 claim, f"is ReadWriteOncePod, and Pod {user.key} on {user.node} uses it", user.subject
             )
             if waiting.pod.group is not None and user.spec.priority < waiting.pod.spec.priority:
                 yield ClaimObstacle("Kubernetes does not evict a Pod to free such a claim for a group")
         elif members := waiting.members_using(claim):
-            yield claim_obstacle(claim, f"is ReadWriteOncePod, but {len(members) + 1} members use it")
+            yield obstacle_naming_claim(claim, f"is ReadWriteOncePod, but {len(members) + 1} members use it")
 
 
 def _explain_disk_conflicts(waiting: PodWithVolumes, node: str) -> Iterator[ClaimObstacle]:
@@ -158,10 +157,10 @@ def _explain_disk_conflicts(waiting: PodWithVolumes, node: str) -> Iterator[Clai
 
 def _explain_attach_limits(waiting: PodWithVolumes, node: str) -> Iterator[ClaimObstacle]:
     objects, subjects = waiting.state.volumes, (f"CSINode/{node}",)
-    own = attached_volumes(objects, {waiting.pod.key: waiting.needs})
-    for volume, claim in own.items():
+    pod_volumes = attached_volumes(objects, {waiting.pod.key: waiting.needs})
+    for volume, claim in pod_volumes.items():
         if node_lacks_required_driver(objects, node, volume.driver):
-            yield claim_obstacle(
+            yield obstacle_naming_claim(
                 objects.claims[claim], f"needs the CSI driver {volume.driver}, which {node} lacks", *subjects
             )
             return
@@ -169,7 +168,7 @@ def _explain_attach_limits(waiting: PodWithVolumes, node: str) -> Iterator[Claim
         attached_volumes(objects, waiting.state.claims.cluster.pods_on.get(node, {})),
         objects.attach_limits_on(node),
     )
-    new = [each.driver for each in own if each not in there and limits.get(each.driver) is not None]
+    new = [each.driver for each in pod_volumes if each not in there and limits.get(each.driver) is not None]
     left = unused_attached_volumes(objects, node, there)
     there |= left
     full = first_driver_over_limit(limits, there, new)
@@ -190,7 +189,7 @@ def _explain_attach_limits(waiting: PodWithVolumes, node: str) -> Iterator[Claim
 # Where the volumes of a Pod are, and why the Pod does not fit there.
 
 
-class _VolumePlace(NamedTuple):
+class _NodeRestriction(NamedTuple):
     """A claim allows only `nodes`. `text` says so, and ends with the place."""
 
     nodes: Mask
@@ -199,10 +198,12 @@ class _VolumePlace(NamedTuple):
 
 
 def _explain_volume_topology(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]:
-    """A sentence about the claims which allow only some nodes, if it has such claims."""
+    """Yield an obstacle about the Pod's claims that allow only some nodes, if it has any."""
     columns = waiting.state.nodes.usage_for_cycle().columns
     found = (
-        place for claim in waiting.claims for place in _volume_places(waiting.state.volumes, claim, columns)
+        place
+        for claim in waiting.claims
+        for place in _node_restrictions_of_claim(waiting.state.volumes, claim, columns)
     )
     places = sorted((place for place in found if not place.nodes.all()), key=lambda place: place.nodes.sum())
     if not places:
@@ -213,21 +214,21 @@ def _explain_volume_topology(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]
             text = f"no node reaches all its volumes: {first.text}, {other.text}"
             yield ClaimObstacle(text, first.objects + other.objects)
             return
-    there = _obstacle_at_volume(waiting, columns, nodes)
+    there = _obstacle_on_volume_nodes(waiting, columns, nodes)
     yield there._replace(text=phrase(first.text, there.text), objects=first.objects + there.objects)
 
 
-def _volume_places(
+def _node_restrictions_of_claim(
     objects: VolumeObjects, claim: VolumeClaimFacts, columns: NodeColumns
-) -> Iterator[_VolumePlace]:
-    own, storage_class = f"PersistentVolumeClaim {claim.name}", objects.class_of(claim)
+) -> Iterator[_NodeRestriction]:
+    claim_text, storage_class = f"PersistentVolumeClaim {claim.name}", objects.class_of(claim)
     if (volume := objects.volume_of(claim)) is not None:
         text, subjects = (
-            f"its disk ({own}, volume {volume.name}) is",
-            (_subject_of(claim), f"PersistentVolume/{volume.name}"),
+            f"its disk ({claim_text}, volume {volume.name}) is",
+            (_claim_subject(claim), f"PersistentVolume/{volume.name}"),
         )
         if volume.affinity is not None:
-            yield _VolumePlace(
+            yield _NodeRestriction(
                 nodes_reaching_all_volumes([volume.affinity], columns),
                 f"{text} {_describe_location(volume.affinity)}",
                 subjects,
@@ -236,27 +237,29 @@ def _volume_places(
             nodes = np.array(
                 [is_node_in_zones([zone], node.labels) for node in columns.facts], dtype=np.bool_
             )
-            yield _VolumePlace(nodes, f"{text} {_describe_location([SelectorTerm((zone,), ())])}", subjects)
+            yield _NodeRestriction(
+                nodes, f"{text} {_describe_location([SelectorTerm((zone,), ())])}", subjects
+            )
     elif (node := claim.selected_node) is not None:
-        text = f"the annotation {SELECTED_NODE} of {own} allows only node {node}"
-        yield _VolumePlace(columns.mask_of_names([node]), text, (_subject_of(claim),))
+        text = f"the annotation {SELECTED_NODE} of {claim_text} allows only node {node}"
+        yield _NodeRestriction(columns.mask_of_names([node]), text, (_claim_subject(claim),))
     elif storage_class is not None:
         affinities = [each.affinity for each in available_volumes(objects, claim.request)]
         affinities += [storage_class.allowed_topologies] if storage_class.has_provisioner else []
         if terms := [term for affinity in affinities for term in affinity or ()]:
             text = (
-                f"{own} can get a volume of StorageClass "
+                f"{claim_text} can get a volume of StorageClass "
                 f"{storage_class.name} only {_describe_location(terms)}"
             )
-            yield _VolumePlace(
+            yield _NodeRestriction(
                 nodes_reaching_any_volume(affinities, columns),
                 text,
-                (_subject_of(claim), f"StorageClass/{storage_class.name}"),
+                (_claim_subject(claim), f"StorageClass/{storage_class.name}"),
             )
 
 
 def _describe_location(terms: Sequence[SelectorTerm]) -> str:
-    """`in zone a`, `on node n1`, or the terms as they are."""
+    """Format node selector terms as `in zone a`, `on node n1`, or else in full."""
     required = [each for term in terms for each in term.labels]
     if (
         len(required) == len(terms)
@@ -269,7 +272,7 @@ def _describe_location(terms: Sequence[SelectorTerm]) -> str:
     return f"on nodes with {first_few(dict.fromkeys(map(term_text, terms)))}"
 
 
-def _obstacle_at_volume(waiting: PodWithVolumes, columns: NodeColumns, nodes: Mask) -> ClaimObstacle:
+def _obstacle_on_volume_nodes(waiting: PodWithVolumes, columns: NodeColumns, nodes: Mask) -> ClaimObstacle:
     """Return the end of the sentence: what excludes the Pod from `nodes`. Empty if they have room."""
     if not nodes.any():
         return ClaimObstacle(", and the cluster has no such node")
@@ -286,17 +289,19 @@ def _obstacle_at_volume(waiting: PodWithVolumes, columns: NodeColumns, nodes: Ma
         )
         start = "but" if nodes.sum() == 1 else "where it may use no node:"
         return ClaimObstacle(f", {start} {node.name} {said}", (f"Node/{node.name}",))
-    return _shortage_at_volume(waiting, suitable, nodes)
+    return _shortage_on_volume_nodes(waiting, suitable, nodes)
 
 
-def _shortage_at_volume(waiting: PodWithVolumes, suitable: NodeSuitability, nodes: Mask) -> ClaimObstacle:
+def _shortage_on_volume_nodes(
+    waiting: PodWithVolumes, suitable: NodeSuitability, nodes: Mask
+) -> ClaimObstacle:
     allowed, pod = nodes & suitable.allowed, waiting.pod
     no_node = "no node" if (allowed == nodes).all() else "no node that it may use"
     for resource, asked in sorted(pod.spec.shape.requests, key=lambda request: gpus_first_key(request[0])):
-        if suitable.free(resource)[allowed].max() < int(asked):
+        if suitable.free_per_node(resource)[allowed].max() < int(asked):
             wanted = format_amount(resource, asked)
             return ClaimObstacle(f", where {no_node} has {wanted} {resource} free", resource=resource)
-    room = int(suitable.pods_per_node[allowed].sum())
+    room = int(suitable.fitting_pods_per_node[allowed].sum())
     if not room:
         return ClaimObstacle(f", where {no_node} has room for all that it requests")
     if room <= len(waiting.other_members()):
@@ -322,15 +327,15 @@ def _explain_unusable_claims(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]
             absent = () if use.ephemeral else (name,)
             yield ClaimObstacle(f"{name} {missing}", (f"PersistentVolumeClaim/{key}",), absent=absent)
         elif claim.phase == "Lost" or (claim.is_bound and objects.volume_of(claim) is None):
-            yield claim_obstacle(claim, f"has lost its volume {claim.volume}")
+            yield obstacle_naming_claim(claim, f"has lost its volume {claim.volume}")
         elif claim.deleting:
-            yield claim_obstacle(claim, "is being deleted")
+            yield obstacle_naming_claim(claim, "is being deleted")
         elif use.ephemeral and claim.owner_uid != pod.uid:
-            yield claim_obstacle(
+            yield obstacle_naming_claim(
                 claim, f"has the name for its ephemeral volume {use.name}, but was not created for this Pod"
             )
         elif not claim.is_bound and not objects.has_delayed_binding(claim):
-            yield claim_obstacle(claim, f"is not bound: {_unbound_reason(objects, claim)}")
+            yield obstacle_naming_claim(claim, f"is not bound: {_unbound_reason(objects, claim)}")
 
 
 def describe_claim_binding(state: State, claim: VolumeClaimFacts) -> str:
@@ -393,19 +398,19 @@ def _explain_unserved_claims(waiting: PodWithVolumes, node: NodeFacts) -> Iterat
         filter(objects.has_delayed_binding, waiting.claims),
         key=lambda one: claim_sort_key(to_delayed_claim(objects, one)),
     )
-    found = find_volumes_on_node(objects, [to_delayed_claim(objects, claim) for claim in claims], node)
-    if not isinstance(found, UnservedClaim):
+    result = find_volumes_on_node(objects, [to_delayed_claim(objects, claim) for claim in claims], node)
+    if not isinstance(result, UnservedClaim):
         yield from _explain_member_conflicts(waiting, claims)
         return
-    claim = claims[found.number]
-    if found.lack is NoVolumeReason.CAPACITY:
-        yield claim_obstacle(claim, _describe_storage_shortage(objects, claim, node))
-    elif found.lack is NoVolumeReason.PROVISIONER:
+    claim = claims[result.number]
+    if result.lack is NoVolumeReason.CAPACITY:
+        yield obstacle_naming_claim(claim, _describe_storage_shortage(objects, claim, node))
+    elif result.lack is NoVolumeReason.PROVISIONER:
         free = available_volumes(objects, claim.request)
         if not free:
-            yield claim_obstacle(claim, f"gets no volume: {_describe_volume_mismatch(objects, claim)}")
+            yield obstacle_naming_claim(claim, f"gets no volume: {_describe_volume_mismatch(objects, claim)}")
         elif any(node_matches_terms(volume.affinity, node.labels) for volume in free):
-            yield claim_obstacle(
+            yield obstacle_naming_claim(
                 claim, f"gets no volume on {node.name}: other claims of the Pod take all that match"
             )
 
@@ -426,10 +431,10 @@ def _explain_member_conflicts(
         free = available_volumes(waiting.state.volumes, claim.request)
         if sharing := waiting.members_using(claim):
             place = "reach the volume" if free else "fit on the node"
-            yield claim_obstacle(
+            yield obstacle_naming_claim(
                 claim,
                 f"has no volume yet, so all {len(sharing) + 1} members with it must {place} of the first one",
             )
         elif free:
             there = f"{count_noun(len(free), 'free volume')} ({first_few(volume.name for volume in free)})"
-            yield claim_obstacle(claim, f"matches only {there}, which other members need, too")
+            yield obstacle_naming_claim(claim, f"matches only {there}, which other members need, too")

@@ -28,7 +28,7 @@ from ganger.why.explaining.misfits.nearly_suitable import (
     near_node_clauses,
     suitability_for_shape,
 )
-from ganger.why.explaining.misfits.obstacles import filter_sentences
+from ganger.why.explaining.misfits.obstacles import explain_filter_refusal
 from ganger.why.explaining.misfits.volumes import volume_obstacles
 
 _MAX_REASONS = 2
@@ -56,11 +56,11 @@ class WhyNoneFits(NamedTuple):
 
     @property
     def clauses(self) -> tuple[Phrase, ...]:
-        """All of it, for one sentence."""
+        """The reasons, then the remarks on nodes, as clauses of one sentence."""
         return (*map(phrase, self.reasons), *self.on_nodes)
 
 
-def explain_misfit(state: State, shape: ShapeFinding, now: int, missing: int = 1) -> WhyNoneFits:
+def explain_why_none_fits(state: State, shape: ShapeFinding, now: int, missing: int = 1) -> WhyNoneFits:
     """Explain why the Pods of `shape` do not fit on the current nodes. `missing` more of them have to."""
     devices, volumes = device_obstacles(state, shape, now), volume_obstacles(state, shape, now)[:_MAX_REASONS]
     by_devices = not shape.nodes or any(
@@ -84,13 +84,17 @@ def _explain_by_filters(state: State, shape: ShapeFinding, missing: int, now: in
     if not shape.nodes:
         return WhyNoneFits(CauseKind.PLUGIN, (shape.message,))
     nodes = suitability_for_shape(state, shape, now)
-    if not (true_reasons := _reasons_without_skipped(state, shape, now)):
+    if not (true_reasons := _reasons_ignoring_avoided_nodes(state, shape, now)):
         return WhyNoneFits(CauseKind.RESOURCES, (f"each node {IS_AVOIDED}",))
     first, *others = sorted(
-        true_reasons, key=lambda reason: _leading_cause_key(shape, nodes, reason, missing)
+        true_reasons, key=lambda reason: _leading_reason_sort_key(shape, nodes, reason, missing)
     )
     kind, resource = _cause_kind(first), lacking_resource_of(shape, first)
-    near = [each for each in (nodes.near_nodes if nodes else ()) if _is_worth_naming(each, kind)]
+    near = [
+        each
+        for each in (nodes.nearly_suitable_nodes if nodes else ())
+        if _should_mention_near_node(each, kind)
+    ]
     near.sort(key=lambda each: _is_node_filter_reason(first) and each.kind is not kind)
     if near:
         shown = [] if _is_node_filter_reason(first) and near[0].kind is kind else [first]
@@ -111,13 +115,13 @@ def _explain_by_filters(state: State, shape: ShapeFinding, missing: int, now: in
         shown[1:1] = [each for each in others if lacking_resource_of(shape, each)][:1]
     reasons = dict.fromkeys(_describe_reason(state, shape, nodes, reason) for reason in shown[:_MAX_REASONS])
     found = WhyNoneFits(
-        kind, tuple(reasons), tuple(near_node_clauses(near)), resource, near_node_subjects(near)
+        kind, tuple(reasons), tuple(near_node_clauses(near)), resource, near_node_and_pod_subjects(near)
     )
-    return _with_nominated_pods(found, nodes.blocking_nominated_pods() if nodes else ())
+    return _with_nomination_reason(found, nodes.blocking_nominated_pods() if nodes else ())
 
 
-def _reasons_without_skipped(state: State, shape: ShapeFinding, now: int) -> Sequence[NodeReason]:
-    """The reasons of `shape`. A node that the job skips has no Pod slots in an attempt, but lacks none."""
+def _reasons_ignoring_avoided_nodes(state: State, shape: ShapeFinding, now: int) -> Sequence[NodeReason]:
+    """Return the reasons of `shape`, without a `Too many pods` that only marks nodes the job skips."""
     pod = first_waiting_pod(state, shape) if state.gpu.setbacks.refusals else None
     if pod is None or (entity := state.entity_of(pod)) is None:
         return shape.nodes
@@ -125,7 +129,7 @@ def _reasons_without_skipped(state: State, shape: ShapeFinding, now: int) -> Seq
     return [each for each in shape.nodes if each.reason != insufficient_text(PODS) or each.count > skipped]
 
 
-def _leading_cause_key(
+def _leading_reason_sort_key(
     shape: ShapeFinding, nodes: NodeSuitability | None, reason: NodeReason, missing: int
 ) -> tuple[object, ...]:
     """Return the sort key that puts the leading reason first.
@@ -135,8 +139,8 @@ def _leading_cause_key(
     if nodes is None:
         return _is_node_filter_reason(reason), _reason_sort_key(shape, reason)
     return (
-        nodes.gain_without_filter(reason) < missing,
-        not nodes.refused_by[reason.filter].all(),
+        nodes.extra_pods_without_filter(reason) < missing,
+        not nodes.refused_nodes_by_filter[reason.filter].all(),
         _CAUSE_RANKS.get(_cause_kind(reason), 4 if _is_node_filter_reason(reason) else 2),
         lacking_resource_of(shape, reason) != nodes.scarcest_resource,
         _reason_sort_key(shape, reason),
@@ -147,26 +151,26 @@ def _is_node_filter_reason(reason: NodeReason) -> bool:
     return isinstance(filter_named(reason.filter), NodeFilter)
 
 
-def _with_nominated_pods(found: WhyNoneFits, pods: Sequence[Pod]) -> WhyNoneFits:
+def _with_nomination_reason(misfit: WhyNoneFits, pods: Sequence[Pod]) -> WhyNoneFits:
     """Add the reason that nominated `pods` have the room which looks free."""
     if not pods:
-        return found
+        return misfit
     where = first_few(compress_names(sorted({str(pod.nominated) for pod in pods})))
     which = RefList.of(*(pod.subject for pod in pods))
-    return found._replace(
-        reasons=(*found.reasons, (f"capacity on {where} is reserved for ", which, ", by nomination")),
-        objects=(*found.objects, *(pod.subject for pod in pods[:_MAX_OBJECTS])),
+    return misfit._replace(
+        reasons=(*misfit.reasons, (f"capacity on {where} is reserved for ", which, ", by nomination")),
+        objects=(*misfit.objects, *(pod.subject for pod in pods[:_MAX_OBJECTS])),
     )
 
 
-def _is_worth_naming(near: NearNode, leading: CauseKind) -> bool:
+def _should_mention_near_node(near: NearNode, leading: CauseKind) -> bool:
     """Return False for a too small node, and for one with other labels unless resources are the cause."""
     if near.kind is CauseKind.AFFINITY:
         return leading is CauseKind.RESOURCES
     return bool(near.pods) or near.kind is not CauseKind.RESOURCES
 
 
-def near_node_subjects(near: Sequence[NearNode]) -> tuple[str, ...]:
+def near_node_and_pod_subjects(near: Sequence[NearNode]) -> tuple[str, ...]:
     """The subjects of the first of these nodes, and of the Pods that use what is missing there."""
     shown = near[:_MAX_OBJECTS]
     pods = dict.fromkeys(pod.subject for each in shown for pod in each.pods)
@@ -199,12 +203,16 @@ def _describe_reason(
             )
             which = "the largest node" if nodes.allowed.all() else "the largest node it may use"
             return f"it requests {asked} {scarce.name}, {which} has only {largest} in total"
-        which = "the best node" if nodes is None or not nodes.fits_elsewhere else "the best node it may use"
+        which = (
+            "the best node"
+            if nodes is None or not nodes.fits_on_disallowed_node
+            else "the best node it may use"
+        )
         return f"it requests {asked} {scarce.name}, {which} has {best} free"
     plugin = filter_named(reason.filter)
     if plugin is not None and plugin.node_is:
         return f"{where} {'is' if one else 'are'} {plugin.node_is}"
-    rules = filter_sentences(state, shape, reason.filter)
+    rules = explain_filter_refusal(state, shape, reason.filter)
     return (
         rules[-1 if reason.reason == EXISTING_ANTI_AFFINITY else 0]
         if rules
@@ -233,5 +241,4 @@ def _reason_sort_key(shape: ShapeFinding, reason: NodeReason) -> tuple[int, tupl
 
 
 def lacking_resource_of(shape: ShapeFinding, reason: NodeReason) -> str | None:
-    """The requested resource that `reason` is about, if any."""
     return next((name for name, _ in shape.requests if insufficient_text(name) == reason.reason), None)

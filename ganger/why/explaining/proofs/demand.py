@@ -19,7 +19,7 @@ from ganger.domain.state.state import State
 
 
 class PlacementNeed(NamedTuple):
-    """At least `needed` of `members`, or of a composite's `children`, must fit.
+    """The least that must fit to start: `needed` of the `members`, or of a composite's `children`.
 
     With `key`, all must be on nodes with the same value of that label; `running` are the members on nodes.
     """
@@ -42,11 +42,10 @@ class PlacementNeed(NamedTuple):
             members=members, children=tuple(map(PlacementNeed.without_claims, self.children))
         )
 
-    def walk(self) -> "Iterator[PlacementNeed]":
-        """Yield this need, and all needs below it."""
+    def self_and_descendants(self) -> "Iterator[PlacementNeed]":
         yield self
         for child in self.children:
-            yield from child.walk()
+            yield from child.self_and_descendants()
 
     def candidate_node_sets(self, usage: NodeUsage, within: Rows) -> list[Rows]:
         """The sets of nodes to choose from, each with nodes of `within` only.

@@ -50,7 +50,9 @@ def search_placements(state: State, entity: Entity, now: int) -> PlacementSearch
     need = placement_need_of(state, entity)
     usage = policy_of(state).node_usage_for(entity, own, now)
     rules = inter_pod_rules_apply(state, own)
-    if len(usage) > _MAX_NODES or (rules and any(part.key or not part.is_leaf for part in need.walk())):
+    if len(usage) > _MAX_NODES or (
+        rules and any(part.key or not part.is_leaf for part in need.self_and_descendants())
+    ):
         return None
     try:
         plans = list(islice(_placement_plans(need, usage, np.arange(len(usage))), _MAX_PLANS + 1))
@@ -58,7 +60,7 @@ def search_placements(state: State, entity: Entity, now: int) -> PlacementSearch
         return None
     steps = 0
     for plan in plans:
-        if steps > _MAX_STEPS or len(plans) > _MAX_PLANS or _pods_in_plan(plan) > _MAX_MEMBERS:
+        if steps > _MAX_STEPS or len(plans) > _MAX_PLANS or _count_pods_in_plan(plan) > _MAX_MEMBERS:
             return None
         tried = _PlacementSearch(usage, plan, in_order=not rules, steps=_MAX_STEPS - steps)
         placed = tried.run()
@@ -93,7 +95,7 @@ _Plan = tuple[_Demand, ...]
 def _placement_plans(need: PlacementNeed, usage: NodeUsage, rows: Rows) -> Iterator[_Plan]:
     """Every minimal choice of groups, with every choice of domains for them."""
     for plan in _group_and_domain_choices(need, usage, rows):
-        if _pods_in_plan(plan):
+        if _count_pods_in_plan(plan):
             yield plan
         else:  # a group that has its minimum starts with one more Pod
             for number, demand in enumerate(plan):
@@ -115,7 +117,7 @@ def _group_and_domain_choices(need: PlacementNeed, usage: NodeUsage, rows: Rows)
                 yield tuple(demand for plan in chosen for demand in plan)
 
 
-def _pods_in_plan(plan: _Plan) -> int:
+def _count_pods_in_plan(plan: _Plan) -> int:
     return sum(demand.needed for demand in plan)
 
 
@@ -194,7 +196,6 @@ class _PlacementSearch:
 
 
 def _pod_keys_by_shape(need: PlacementNeed) -> dict[PodShape, list[str]]:
-    """The keys of the members of each shape, in their order."""
     found: dict[PodShape, list[str]] = {}
     for pod, shape in need.members:
         found.setdefault(shape, []).append(pod.key)

@@ -20,7 +20,7 @@ NOT_FOUND = "notFound"
 
 
 class Feasibility(NamedTuple):
-    """`infeasibility_reason`, shown by the argument `by`, or `notFound`: a placement may exist.
+    """The result of a proof: `infeasible`, for the reason `by`, or `notFound`: a placement may exist.
 
     `missed` is a placement that exists and that the scheduler does not find.
     """

@@ -39,28 +39,28 @@ def infeasibility_reason(state: State, entity: Entity, now: int) -> str | None:
     )
     scarce = None
     if usage.profile.checks_resources:
-        scarce = _resource_sum_reason(usage, need, _requester_text(need, alone=entity.is_pod))
+        scarce = _total_shortage_reason(usage, need, _who_requests_text(need, alone=entity.is_pod))
     if scarce is not None:
         return scarce
     try:
-        return _node_capacity_reason(usage, need, np.arange(len(usage)))
+        return _too_few_pods_fit_reason(usage, need, np.arange(len(usage)))
     except UndeterminedDomain:
         return None
 
 
 def _too_few_members_reason(need: PlacementNeed) -> str | None:
-    """Return a reason if there are fewer Pods or groups to try than needed."""
     if need.is_leaf:
         if len(need.members) >= need.needed:
             return None
         return (
-            f"{_format_count_with_verb(need.needed, 'more member')} needed, {len(need.members)} can be tried"
+            f"{_format_count_with_is_are(need.needed, 'more member')} needed, "
+            f"{len(need.members)} can be tried"
         )
     possible = sum(_too_few_members_reason(child) is None for child in need.children)
     if possible >= need.needed:
         return None
     return (
-        f"{_format_count_with_verb(need.needed, 'group')} needed, "
+        f"{_format_count_with_is_are(need.needed, 'group')} needed, "
         f"{possible} have enough members that can be tried"
     )
 
@@ -68,29 +68,28 @@ def _too_few_members_reason(need: PlacementNeed) -> str | None:
 # The sum of requests
 
 
-def _resource_sum_reason(usage: NodeUsage, need: PlacementNeed, who: str) -> str | None:
+def _total_shortage_reason(usage: NodeUsage, need: PlacementNeed, who: str) -> str | None:
     """Return a reason if even the smallest sufficient Pods request more of a resource than there is."""
     scarce = None
-    shapes = {shape for part in need.walk() for shape in part.shape_counts}
+    shapes = {shape for part in need.self_and_descendants() for shape in part.shape_counts}
     asked_for = {PODS} | {resource for shape in shapes for resource, _ in shape.requests}
     asked_for -= {resource for shape in shapes for resource in shape.from_devices}
     for resource in sorted(asked_for, key=gpus_first_key):
-        asked = _min_total_request(need, resource)
-        if asked is None:
+        requested = _min_total_request(need, resource)
+        if requested is None:
             continue
         column = usage.columns.column.get(resource)
-        has, free = (0, 0) if column is None else _total_and_free(usage, column)
-        if asked > has:
-            want, there = format_amount_pair(resource, asked, has)
+        has, free = (0, 0) if column is None else _total_and_free_amount(usage, column)
+        if requested > has:
+            want, there = format_amount_pair(resource, requested, has)
             return f"{who} {want} {resource}, the whole cluster has {there}"
-        if asked > free and scarce is None:
-            want, there = format_amount_pair(resource, asked, free)
+        if requested > free and scarce is None:
+            want, there = format_amount_pair(resource, requested, free)
             scarce = f"{who} {want} {resource}, the whole cluster has {there} free"
     return scarce
 
 
-def _total_and_free(usage: NodeUsage, column: int) -> tuple[int, int]:
-    """The total and the free amount of a resource on all nodes."""
+def _total_and_free_amount(usage: NodeUsage, column: int) -> tuple[int, int]:
     has, free = usage.allocatable[column].tolist(), usage.free(column).tolist()
     return sum(has), sum(max(amount, 0) for amount in free)
 
@@ -110,7 +109,6 @@ def _min_total_request(need: PlacementNeed, resource: str) -> int | None:
 
 
 def _sum_smallest_requests(resource: str, waiting: Counter[PodShape], needed: int) -> int:
-    """The sum of the `needed` smallest requests for `resource`."""
     if resource == PODS:
         return needed
     total = 0
@@ -124,14 +122,14 @@ def _sum_smallest_requests(resource: str, waiting: Counter[PodShape], needed: in
 # What fits on each node
 
 
-def _node_capacity_reason(usage: NodeUsage, need: PlacementNeed, rows: Rows) -> str | None:
+def _too_few_pods_fit_reason(usage: NodeUsage, need: PlacementNeed, rows: Rows) -> str | None:
     """Return a reason if too few Pods fit on `rows`, even with each shape counted alone."""
     places = need.candidate_node_sets(usage, rows)
     if not places:
         is_empty = "" in usage.columns.labels(str(need.key)).values
         return f"no node has {'a value for ' if is_empty else ''}the label {need.key}"
     if not need.is_leaf:
-        return _group_capacity_reason(usage, need, places)
+        return _too_few_groups_fit_reason(usage, need, places)
     most, bound = max(
         ((_max_members_fitting(usage, need, each), each) for each in places), key=lambda found: found[0]
     )
@@ -145,9 +143,10 @@ def _node_capacity_reason(usage: NodeUsage, need: PlacementNeed, rows: Rows) -> 
     return f"{_describe_max_fit(most, need, 'member')}{_anti_affinity_clause(usage, need, bound)}{alone}"
 
 
-def _group_capacity_reason(usage: NodeUsage, need: PlacementNeed, places: list[Rows]) -> str | None:
+def _too_few_groups_fit_reason(usage: NodeUsage, need: PlacementNeed, places: list[Rows]) -> str | None:
     most = max(
-        sum(_node_capacity_reason(usage, child, each) is None for child in need.children) for each in places
+        sum(_too_few_pods_fit_reason(usage, child, each) is None for child in need.children)
+        for each in places
     )
     if most >= need.needed:
         return None
@@ -217,7 +216,7 @@ def _self_anti_affinity_keys(usage: NodeUsage, shape: PodShape) -> list[str]:
     ]
 
 
-def _requester_text(need: PlacementNeed, *, alone: bool) -> str:
+def _who_requests_text(need: PlacementNeed, *, alone: bool) -> str:
     if alone:
         return "it requests"
     what = "member" if need.is_leaf else "group"
@@ -227,5 +226,5 @@ def _requester_text(need: PlacementNeed, *, alone: bool) -> str:
     return f"the {need.needed} {what}s needed request{least}"
 
 
-def _format_count_with_verb(number: int, what: str) -> str:
+def _format_count_with_is_are(number: int, what: str) -> str:
     return f"{count_noun(number, what)} {by_count(number, 'is', 'are')}"

@@ -7,19 +7,21 @@ from ganger.domain.findings.phrase import Phrase
 from ganger.domain.quota.objects import KueuePodSet
 from ganger.why.case.edit_commands import kubectl_commands_for
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
-from ganger.why.counterfactuals.cordons import can_reopen, reopen_nodes_remedy
-from ganger.why.explaining.misfits.closed_nodes import closed_domains, closed_node_clauses
+from ganger.why.counterfactuals.cordons import is_tolerated_after_repair, repair_and_uncordon_remedy
+from ganger.why.explaining.misfits.closed_nodes import closed_node_clauses, domains_needing_closed_nodes
 
 
-def explain_closed_nodes(
+def closed_node_clauses_and_remedy(
     queued: QueuedWorkload, pods: KueuePodSet, flavor: str
 ) -> tuple[list[Phrase], list[Remedy]]:
-    """The clauses and the remedy for one domain. A domain with a remedy is preferred."""
+    """Describe the tainted or cordoned nodes of one domain, preferring a domain that a remedy reopens."""
     tolerations = (*pods.tolerations, *queued.objects.flavors[flavor].tolerations)
-    domains = closed_domains(queued.room.room_by_node(queued.workload, pods, flavor), pods.count)
+    domains = domains_needing_closed_nodes(
+        queued.topology_room.room_by_node(queued.workload, pods, flavor), pods.count
+    )
     for domain in domains:
-        if nodes := domain.fewest_nodes_to_open(lambda node: can_reopen(node, tolerations)):
-            remedy = reopen_nodes_remedy(nodes)
+        if nodes := domain.fewest_nodes_to_open(lambda node: is_tolerated_after_repair(node, tolerations)):
+            remedy = repair_and_uncordon_remedy(nodes)
             remedy = replace(remedy, commands=kubectl_commands_for(queued.case, remedy.edits))
             return closed_node_clauses(domain, pods.required_topology, tolerations), [remedy]
     return closed_node_clauses(domains[0], pods.required_topology, tolerations) if domains else [], []

@@ -37,14 +37,14 @@ def kueue_finding(
     is_used_by_others: bool | None = False,
 ) -> Finding:
     """Build a finding that `agrees` if Kueue refuses the job too, and both or neither blame the quota."""
-    said = queued.kueue_message
-    is_same = said is not None and ("insufficient" in said.message) == (code == Code.QUEUE_QUOTA_EXCEEDED)
+    quote = queued.kueue_message
+    is_same = quote is not None and ("insufficient" in quote.message) == (code == Code.QUEUE_QUOTA_EXCEEDED)
     return Finding(
         code=code,
         status=status or Effect.BLOCKS,
         summary=(_SUMMARIES[code],),
         clauses=tuple(clauses),
-        said=said,
+        said=quote,
         agrees=is_same or None,
         remedies=tuple(remedies),
         is_used_by_others=is_used_by_others,

@@ -18,20 +18,20 @@ from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
-from ganger.why.checks.awaited.blocking_jobs import MAX_EXAMINED_JOBS, with_quota_user_analysis
+from ganger.why.checks.awaited.blocking_jobs import MAX_EXAMINED_JOBS, with_wait_for_quota_users
 from ganger.why.checks.awaited.stalled_jobs import should_examine_other_jobs
 from ganger.why.checks.check import Check
 from ganger.why.checks.queue.kueue.finding import kueue_finding
 from ganger.why.checks.queue.kueue.more_quota import (
-    above_priority_threshold,
     kueue_quota_remedies,
     lacking_resources,
+    workloads_above_threshold,
 )
 from ganger.why.checks.queue.kueue.remedies import (
+    editable_resource_groups,
     other_queue_remedies,
     raise_quota_remedy,
-    resource_groups,
-    resource_groups_remedy,
+    set_resource_groups_remedy,
 )
 
 _MAX_NAMED_USERS: Final = 3
@@ -44,8 +44,8 @@ _EXCLUDED_BY_JOB: Final = ("nodeSelector", "nodeAffinity")
 """The ways in which the job itself rules a flavor out. They come last: a short answer cuts the end."""
 
 
-class QueueLimitsCheck(Check):
-    """No flavor of the queue has the quota: which limit binds, who uses it, and why none is preempted."""
+class KueueQuotaCheck(Check):
+    """Finds that no flavor has enough quota, which limit applies, who uses it, and why none is preempted."""
 
     codes = (Code.QUEUE_QUOTA_EXCEEDED, Code.QUEUE_NO_FLAVOR)
 
@@ -55,7 +55,7 @@ class QueueLimitsCheck(Check):
         admission = queued.admission
         if admission.outcome != "waits" or admission.stops or admission.uncovered or admission.no_topology:
             return
-        failed = queued.failed_grades
+        failed = queued.failed_flavor_attempts
         if (admission.ahead or admission.blocked_by) and not failed:
             return
         clauses: list[Phrase] = []
@@ -64,7 +64,7 @@ class QueueLimitsCheck(Check):
         for grade in sorted(
             failed, key=lambda each: each.out in _EXCLUDED_BY_JOB or (may_serve and bool(each.out))
         ):
-            clauses += _flavor_clauses(queued, queue, grade, is_only=len(failed) == 1)
+            clauses += _why_flavor_fails_clauses(queued, queue, grade, is_only=len(failed) == 1)
         rules = [
             *admission.protected,
             *(p for each in failed for r in lacking_resources(each) for p in r.protected),
@@ -80,10 +80,10 @@ class QueueLimitsCheck(Check):
             None, (_cached_no_preemption_clause(queued, queue, each) for each in deciding)
         )
         clauses[:0] = _earlier_pod_set_clauses(queued, failed)
-        remedies = list(kueue_quota_remedies(queued, queue, rules)) if queued.wants_remedies else []
+        remedies = list(kueue_quota_remedies(queued, queue, rules)) if queued.should_search_remedies else []
         if borrowed := _borrowing_that_forbids_reclaim(queued, queue, rules):
             clauses[:0] = _no_reclaim_clauses(queued, queue, borrowed)
-            if queued.wants_remedies:
+            if queued.should_search_remedies:
                 remedies.insert(
                     0,
                     replace(
@@ -103,12 +103,15 @@ class QueueLimitsCheck(Check):
         # An earlier pod set may take another flavor, and a smaller count may do, once other jobs have ended.
         is_plain = len(queued.workload.pod_sets) == 1 and not queued.workload.pod_sets[0].min_count
         never = is_plain and bool(short_flavors) and not found_short.is_used_by_others
-        yield _with_quota_users(queued, queue, replace(found_short, never=never))
+        yield _with_jobs_to_wait_for(queued, queue, replace(found_short, never=never))
 
 
 def _has_lent_needed_quota(queued: QueuedWorkload, queue: ClusterQueue) -> bool:
     """Return True if some of what the job lacks is within the nominalQuota of its own queue."""
-    tree, lacking = queued.tree, (each for grade in queued.failed_grades for each in lacking_resources(grade))
+    tree, lacking = (
+        queued.quota_tree,
+        (each for grade in queued.failed_flavor_attempts for each in lacking_resources(grade)),
+    )
     return any(
         tree.used(queue.node, each.pair) + each.request <= tree.nominal_quota(queue.node, each.pair)
         for each in lacking
@@ -124,8 +127,8 @@ def _borrowing_that_forbids_reclaim(
     """
     if not any(each.rule == "mustBorrow" for each in rules):
         return {}
-    tree, grades = queued.tree, queued.admission.grades
-    for failed in queued.failed_grades:
+    tree, grades = queued.quota_tree, queued.admission.grades
+    for failed in queued.failed_flavor_attempts:
         asked = [each for grade in grades if grade.chosen or grade is failed for each in grade.resources]
         beyond = {  # a later pod set's request includes those of the earlier pod sets
             pair: tree.used(queue.node, pair) + request - tree.nominal_quota(queue.node, pair)
@@ -148,8 +151,8 @@ def _no_reclaim_clauses(
     for pair, more in borrowed.items():
         name, used, nominal = (
             pair.resource,
-            queued.tree.used(queue.node, pair),
-            queued.tree.nominal_quota(queue.node, pair),
+            queued.quota_tree.used(queue.node, pair),
+            queued.quota_tree.nominal_quota(queue.node, pair),
         )
         needs = f"it needs {format_amount(name, nominal + more - used)} {name}"
         in_use = f", of which {format_amount(name, used)} are in use" if used else ""
@@ -165,7 +168,7 @@ def _earlier_pod_set_clauses(queued: QueuedWorkload, failed: Sequence[FlavorGrad
             yield (f"{first}, then comes pod set {failed[0].pod_set}",)
 
 
-def _flavor_clauses(
+def _why_flavor_fails_clauses(
     queued: QueuedWorkload, queue: ClusterQueue, grade: FlavorGrade, *, is_only: bool
 ) -> Iterator[Phrase]:
     if grade.taint is not None:
@@ -180,7 +183,7 @@ def _flavor_clauses(
         yield (lead + _describe_quota_shortage(queued, queue, each),)
     for each in short[:1]:
         unit = f" {each.pair.resource}" if len(short) > 1 else ""  # the clause before is of another resource
-        yield from _binding_limit_clauses(queued, queue, each, unit)
+        yield from _limiting_quota_clauses(queued, queue, each, unit)
         if each.request <= each.most:
             yield from _cached_quota_user_clauses(queued, queue, each, unit)
         yield from _too_few_nodes_clauses(queued, each, unit)
@@ -198,8 +201,8 @@ def _too_few_nodes_clauses(queued: QueuedWorkload, short: ResourceGrade, unit: s
 def _describe_quota_shortage(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) -> str:
     resource = short.pair.resource
     needs = f"it needs {format_amount(resource, short.request)} {resource}"
-    nominal = queued.tree.nominal_quota(queue.node, short.pair)
-    used = queued.tree.used(queue.node, short.pair)
+    nominal = queued.quota_tree.nominal_quota(queue.node, short.pair)
+    used = queued.quota_tree.used(queue.node, short.pair)
     unused = max(nominal - used, 0)
     if short.request <= short.most and (short.free > unused or used > nominal):
         quota = f"{format_amount(resource, used)} of its nominalQuota of {format_amount(resource, nominal)}"
@@ -219,10 +222,10 @@ def _describe_quota_shortage(queued: QueuedWorkload, queue: ClusterQueue, short:
     return f"{needs}; ClusterQueue {queue.name} {has}"
 
 
-def _binding_limit_clauses(
+def _limiting_quota_clauses(
     queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade, unit: str
 ) -> Iterator[Phrase]:
-    limit, pair, tree = short.limit, short.pair, queued.tree
+    limit, pair, tree = short.limit, short.pair, queued.quota_tree
     if limit is None:
         return
     name, amount = f"{limit.node.kind} {limit.node.name}", format_amount(pair.resource, limit.amount) + unit
@@ -261,7 +264,7 @@ def _cached_quota_user_clauses(
 def _quota_user_clauses(
     queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade, unit: str
 ) -> Iterator[Phrase]:
-    pair, tree = short.pair, queued.tree
+    pair, tree = short.pair, queued.quota_tree
     others = (
         []
         if short.limit is None
@@ -329,7 +332,7 @@ def _no_preemption_clause(
                 f"{rule}, and its priority {priority} is not above that of ",
                 *queued.describe_first_jobs(protected.workloads),
             )
-        case "mustBorrow" if above := above_priority_threshold(queued, queue, protected):
+        case "mustBorrow" if above := workloads_above_threshold(queued, queue, protected):
             return (
                 "it must borrow, so it may preempt only up to the ",
                 f"maxPriorityThreshold {queue.max_priority_threshold}, but ",
@@ -354,7 +357,7 @@ def _no_preemption_clause(
             return ()
 
 
-class QueueCoverageCheck(Check):
+class UncoveredResourceCheck(Check):
     """A Workload requests a resource for which its ClusterQueue has no quota at all."""
 
     codes = ("queue.resourceNotCovered",)
@@ -370,9 +373,9 @@ class QueueCoverageCheck(Check):
         clauses: list[Phrase] = [
             (f"ClusterQueue {queue.name} has no {', '.join(names)} in its coveredResources",)
         ]
-        clauses += _default_request_clauses(case, names)
+        clauses += _limit_range_default_clauses(case, names)
         remedies = list(other_queue_remedies(queued))
-        if groups := resource_groups(queued, queue.node):
+        if groups := editable_resource_groups(queued, queue.node):
             groups[0]["coveredResources"] += names
             for flavor in groups[0]["flavors"]:
                 flavor["resources"] += (
@@ -380,29 +383,32 @@ class QueueCoverageCheck(Check):
                 )
             amounts = " and ".join(f"{format_amount(name, amount)} {name}" for name, amount in needs.items())
             phrase = (f"give ClusterQueue {queue.name} a nominalQuota of {amounts}",)
-            remedies.append(resource_groups_remedy("coverResource", phrase, queue.node, groups))
+            remedies.append(set_resource_groups_remedy("coverResource", phrase, queue.node, groups))
         yield kueue_finding(queued, "queue.resourceNotCovered", clauses, remedies)
 
 
-def _default_request_clauses(case: Case, names: tuple[str, ...]) -> Iterator[Phrase]:
+def _limit_range_default_clauses(case: Case, names: tuple[str, ...]) -> Iterator[Phrase]:
     for manifest in case.objects(LIMIT_RANGE):
         limits = (manifest.get("spec") or {}).get("limits") or ()
-        given = {
+        defaulted = {
             name
             for each in limits
             for field in ("default", "defaultRequest")
             for name in each.get(field) or ()
         }
-        if added := sorted(given.intersection(names)):
+        if added := sorted(defaulted.intersection(names)):
             ref = Ref(LIMIT_RANGE.kind.name, case.ref.namespace, manifest["metadata"]["name"])
             yield ref, f" gives each container a default request for {', '.join(added)}"
 
 
-def _with_quota_users(queued: QueuedWorkload, queue: ClusterQueue, finding: Finding) -> Finding:
+def _with_jobs_to_wait_for(queued: QueuedWorkload, queue: ClusterQueue, finding: Finding) -> Finding:
     """Return `finding`, by which `queue` lacks quota, with the jobs to wait for and the stalled ones."""
     if not (should_examine_other_jobs(queued.case) and finding.is_used_by_others):
         return finding
-    tree, flavors = queued.tree, list(filter(None, map(lacking_resources, queued.failed_grades)))
+    tree, flavors = (
+        queued.quota_tree,
+        list(filter(None, map(lacking_resources, queued.failed_flavor_attempts))),
+    )
     lacking = [each for short in flavors for each in short]
     holders = {holder.key: holder for each in lacking for holder in queued.other_quota_users(each)}
     for each in lacking:  # a queue that does not borrow can lend more once its own jobs end
@@ -426,6 +432,6 @@ def _with_quota_users(queued: QueuedWorkload, queue: ClusterQueue, finding: Find
             tree.add(holder)
         return fits
 
-    return with_quota_user_analysis(
+    return with_wait_for_quota_users(
         queued.case, finding, list(dict.fromkeys(jobs.values())), frees_enough_quota
     )

@@ -21,7 +21,7 @@ def lacking_resources(grade: FlavorGrade) -> list[ResourceGrade]:
 def kueue_quota_remedies(
     queued: QueuedWorkload, queue: ClusterQueue, rules: Sequence[ProtectedWorkloads]
 ) -> Iterator[Remedy]:
-    failed = queued.failed_grades
+    failed = queued.failed_flavor_attempts
     short = [each for grade in failed if (each := lacking_resources(grade))]
     yield from _other_flavor_remedies(queued, queue, failed)
     is_too_large = all(any(each.request > each.most for each in one) for one in short)
@@ -47,7 +47,7 @@ def _raise_limit_remedies(
     For a job that exceeds its whole quota, that becomes large enough for the job. What others use now is no
     reason for a lasting figure.
     """
-    tree, lacking = queued.tree, dict[FlavorResource, int]()
+    tree, lacking = queued.quota_tree, dict[FlavorResource, int]()
     limits: dict[QuotaNode, dict[FlavorResource, int]] = defaultdict(dict)
     for each in short:
         limit = tree.tightest_limit(queue.node, each.pair)
@@ -55,7 +55,7 @@ def _raise_limit_remedies(
         if is_too_large and request <= each.most:
             continue
         lacking[each.pair] = (
-            request - each.most if is_too_large else _lacking_quota(tree, queue, each.pair, request)
+            request - each.most if is_too_large else _needed_quota_increase(tree, queue, each.pair, request)
         )
         if limit.field == "borrowingLimit":
             limits[limit.node][each.pair] = lacking[each.pair]
@@ -66,8 +66,8 @@ def _raise_limit_remedies(
         yield remedies.raise_quota_remedy(queued, queue.node, "nominalQuota", lacking)
 
 
-def _lacking_quota(tree: QuotaTree, queue: ClusterQueue, pair: FlavorResource, request: int) -> int:
-    """By how much the limit that binds must rise for `request`. The usage can exceed a lowered limit."""
+def _needed_quota_increase(tree: QuotaTree, queue: ClusterQueue, pair: FlavorResource, request: int) -> int:
+    """Return by how much the deciding limit must rise for `request`. Usage can exceed a lowered limit."""
     if request <= (free := tree.free(queue.node, pair)):
         return 0
     limit = tree.tightest_limit(queue.node, pair)
@@ -84,7 +84,7 @@ def _total_request_of_job(queued: QueuedWorkload, queue: ClusterQueue, short: Re
     return own * (1 + len(queued.waiting_siblings))
 
 
-def above_priority_threshold(
+def workloads_above_threshold(
     queued: QueuedWorkload, queue: ClusterQueue, protected: ProtectedWorkloads
 ) -> list[KueueWorkload]:
     """Return the Workloads that only `maxPriorityThreshold` protects, the highest priority first."""
@@ -108,7 +108,7 @@ def _preemption_policy_changes(
         elif protected.rule in ("reclaimWithinCohort", "priority") and protected.cluster_queue != queue.name:
             if (wider := "LowerPriority" if lower else "Any") != queue.reclaim_within_cohort:
                 yield "preemption.reclaimWithinCohort", wider
-        elif above := above_priority_threshold(queued, queue, protected):
+        elif above := workloads_above_threshold(queued, queue, protected):
             yield "preemption.borrowWithinCohort.maxPriorityThreshold", above[0].priority
         elif protected.rule == "mustBorrow" and lower and queue.reclaim_within_cohort != "Never":
             yield "preemption.borrowWithinCohort.policy", "LowerPriority"
@@ -117,7 +117,6 @@ def _preemption_policy_changes(
 def _other_flavor_remedies(
     queued: QueuedWorkload, queue: ClusterQueue, failed: Sequence[FlavorGrade]
 ) -> Iterator[Remedy]:
-    """Changes by which Kueue would choose another flavor."""
     if any(each.grade is FitGrade.FITS for each in failed):
         yield remedies.queue_policy_remedy(
             queue.name, "flavorFungibility.preference", "BorrowingOverPreemption"
@@ -132,11 +131,11 @@ def _other_flavor_remedies(
             )
     earlier = [each for each in queued.admission.grades if each.chosen and each not in failed]
     for taken in earlier[:1] if len(failed) > 1 else ():
-        groups = remedies.resource_groups(queued, queue.node)
+        groups = remedies.editable_resource_groups(queued, queue.node)
         for group in groups:
             group["flavors"].sort(key=lambda flavor, last=taken.flavor: flavor["name"] == last)
         phrase = (f"list flavor {taken.flavor} last in ClusterQueue {queue.name}",)
-        yield remedies.resource_groups_remedy("reorderFlavors", phrase, queue.node, groups)
+        yield remedies.set_resource_groups_remedy("reorderFlavors", phrase, queue.node, groups)
 
 
 def _fewer_pods_remedies(

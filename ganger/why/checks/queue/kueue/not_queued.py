@@ -17,22 +17,22 @@ from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.stored import (
     condition_of,
     has_finished,
-    stored_workload,
+    stored_workload_manifest,
     worker_cluster,
 )
 from ganger.why.checks.awaited.stalled_jobs import diagnose_orphan_workload
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.job_parts import top_level_facts
-from ganger.why.checks.started import runs_elsewhere
+from ganger.why.checks.common.job_parts import parsed_top_level_job
+from ganger.why.checks.started import runs_under_other_controller
 
 
-class WorkloadElsewhereCheck(Check):
+class FinishedOrRemoteWorkloadCheck(Check):
     """A Workload wants no Pods in this cluster: it has finished, or MultiKueue has sent it to another one."""
 
     codes = (Code.QUEUE_FINISHED, Code.QUEUE_SENT_ELSEWHERE)
 
     def run(self, case: Case) -> Iterator[Finding]:
-        workload, top = stored_workload(case), top_level_facts(case)
+        workload, top = stored_workload_manifest(case), parsed_top_level_job(case)
         if workload is None or case.job.pending or (top is not None and top.has_ended):
             return
         if has_finished(workload):
@@ -45,7 +45,12 @@ class WorkloadElsewhereCheck(Check):
                 summary=("it has ended",),
                 clauses=((f"its Workload finished{when} ({end.get('reason') or 'no reason is given'})",),),
             )
-        elif (cluster := worker_cluster(workload)) and top and top.operator_status and runs_elsewhere(case):
+        elif (
+            (cluster := worker_cluster(workload))
+            and top
+            and top.operator_status
+            and runs_under_other_controller(case)
+        ):
             yield Finding(
                 code=Code.QUEUE_SENT_ELSEWHERE,
                 status=Effect.CLEARED,
@@ -76,7 +81,7 @@ class LeftoverWorkloadCheck(Check):
         if case.job.groups or case.job.pods or case.forked_at is not None or queued_workload(case) is None:
             return
         stem = f"{case.ref.namespace}/{case.ref.kind.lower()}-{case.ref.name}"
-        for workload in _workloads_by_stem(case.state).get(stem, ()):
+        for workload in _workloads_by_unhashed_key(case.state).get(stem, ()):
             if orphan := diagnose_orphan_workload(replace(case, ref=workload)):
                 steps = filter(None, (orphan.deletion, orphan.inquiry))
                 yield Finding(
@@ -90,8 +95,7 @@ class LeftoverWorkloadCheck(Check):
 
 
 @once_per_state
-def _workloads_by_stem(state: State) -> dict[str, list[Ref]]:
-    """The Workloads by their key without the hash."""
+def _workloads_by_unhashed_key(state: State) -> dict[str, list[Ref]]:
     found: dict[str, list[Ref]] = {}
     for key in sorted(state.read_objects.get(KUEUE_WORKLOAD.name, ())):
         found.setdefault(re.sub(r"-[0-9a-f]{5}$", "", key), []).append(Ref.parse(f"Workload/{key}"))

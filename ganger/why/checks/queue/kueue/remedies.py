@@ -59,17 +59,19 @@ def queue_policy_remedy(queue: str, field: str, value: str | int) -> Remedy:
     return set_fields_remedy("changeQueuePolicy", phrase, CLUSTER_QUEUE, queue, (path, value))
 
 
-def resource_groups(queued: QueuedWorkload, node: QuotaNode) -> list[Manifest]:
-    """`spec.resourceGroups` of a queue or cohort, to be changed by the caller."""
-    manifest = find_manifest(queued.case.state, _kind_of(node), node.name) or {}
+def editable_resource_groups(queued: QueuedWorkload, node: QuotaNode) -> list[Manifest]:
+    """Return `spec.resourceGroups` of a ClusterQueue or Cohort, for the caller to change."""
+    manifest = find_manifest(queued.case.state, _kind_of_quota_node(node), node.name) or {}
     return list((manifest.get("spec") or {}).get("resourceGroups") or ())
 
 
-def resource_groups_remedy(kind: str, phrase: Phrase, node: QuotaNode, groups: list[Manifest]) -> Remedy:
-    return set_fields_remedy(kind, phrase, _kind_of(node), node.name, (("spec", "resourceGroups"), groups))
+def set_resource_groups_remedy(kind: str, phrase: Phrase, node: QuotaNode, groups: list[Manifest]) -> Remedy:
+    return set_fields_remedy(
+        kind, phrase, _kind_of_quota_node(node), node.name, (("spec", "resourceGroups"), groups)
+    )
 
 
-def _kind_of(node: QuotaNode) -> ReadKind:
+def _kind_of_quota_node(node: QuotaNode) -> ReadKind:
     return COHORT if node.kind == COHORT.kind.name else CLUSTER_QUEUE
 
 
@@ -82,14 +84,14 @@ def raise_quota_remedy(
     """
     paths = {
         FlavorResource(flavor["name"], resource["name"]): ("resourceGroups", g, "flavors", f, "resources", r)
-        for g, group in enumerate(resource_groups(queued, node))
+        for g, group in enumerate(editable_resource_groups(queued, node))
         for f, flavor in enumerate(group.get("flavors") or ())
         for r, resource in enumerate(flavor.get("resources") or ())
     }
     fields: list[tuple[FieldPath, object]] = []
     steps: dict[str, list[str]] = {}
     for pair, amount in more.items():
-        quota, resource = queued.tree.quota(node, pair), pair.resource
+        quota, resource = queued.quota_tree.quota(node, pair), pair.resource
         old = quota.nominal if field == "nominalQuota" else quota.borrowing_limit or 0
         new = round_up_to_quota_unit(resource, old + amount)
         fields.append((("spec", *paths[pair], field), to_quantity(resource, new)))
@@ -97,7 +99,7 @@ def raise_quota_remedy(
         steps.setdefault(pair.flavor, []).append(step)
     amounts = ", ".join(f"in {flavor} {' and '.join(each)}" for flavor, each in steps.items())
     phrase = (f"raise {field} of {node.kind} {node.name} {amounts}",)
-    remedy = set_fields_remedy("raiseQuota", phrase, _kind_of(node), node.name, *fields)
+    remedy = set_fields_remedy("raiseQuota", phrase, _kind_of_quota_node(node), node.name, *fields)
     if len(fields) == 1:
         return remedy
     command = kubectl_replace_fields(Ref(node.kind, "", node.name), dict(fields), group=KUEUE_GROUP)
@@ -106,11 +108,11 @@ def raise_quota_remedy(
 
 def other_queue_remedies(queued: QueuedWorkload) -> Iterator[Remedy]:
     """Yield remedies to submit the job to another LocalQueue of its namespace, where it would get quota."""
-    own = queued.workload
+    workload = queued.workload
     others = (
         each
         for _, each in sorted(queued.objects.local_queues.items())
-        if each.namespace == own.namespace and each.name != own.queue
+        if each.namespace == workload.namespace and each.name != workload.queue
     )
     offered = 0
     for local in others:
@@ -130,7 +132,7 @@ def priority_class_remedy(queued: QueuedWorkload, name: str, value: int) -> Reme
 def _relabel_job_remedy(
     queued: QueuedWorkload, kind: str, phrase: Phrase, labels: dict[str, str], **spec: object
 ) -> Remedy:
-    """Change the `labels` of the job. Kueue then gives its Workload `spec`."""
+    """Return a remedy that sets the job's `labels`. Kueue then gives its Workload `spec`."""
     key, top = queued.workload.key, queued.top_level_part
     edits: list[Edit] = []
     if queued.manifest is not None:

@@ -39,7 +39,7 @@ from ganger.why.checks.queue.kueue.remedies import (
 _KINDS: Final = {each.kind.name: each for each in KUEUE_KINDS}
 
 
-class QueueStopsCheck(Check):
+class WorkloadPreconditionsCheck(Check):
     codes = (
         "queue.objectMissing",
         "queue.stopped",
@@ -58,7 +58,7 @@ class QueueStopsCheck(Check):
             if stop.cannot_tell:
                 yield _cannot_tell_finding(queued, stop)
             elif stop.cause != "finished":
-                yield _finding_for_stop(queued, stop)
+                yield _failed_precondition_finding(queued, stop)
 
 
 def _missing_priority_finding(queued: QueuedWorkload, name: str) -> Finding:
@@ -72,7 +72,7 @@ def _missing_priority_finding(queued: QueuedWorkload, name: str) -> Finding:
     )
 
 
-def _finding_for_stop(queued: QueuedWorkload, stop: QueueStop) -> Finding:
+def _failed_precondition_finding(queued: QueuedWorkload, stop: QueueStop) -> Finding:
     ref, own = Ref.parse(f"{stop.kind}/{stop.name}"), queued.workload
     match stop.cause:
         case "deactivated":
@@ -177,14 +177,14 @@ def _unselected_namespace_finding(queued: QueuedWorkload) -> Finding:
 
 
 def _label_namespace_remedy(namespace: str, labels: dict[str, str]) -> Remedy:
-    def rewrite(manifest: Manifest) -> None:
+    def add_labels(manifest: Manifest) -> None:
         manifest["metadata"]["labels"] = {**(manifest["metadata"].get("labels") or {}), **labels}
 
     words = [f"{key}={value}" for key, value in labels.items()]
     return Remedy(
         kind="selectNamespace",
         phrase=(f"label Namespace {namespace} with {', '.join(words)}",),
-        edits=(ChangeObject("Namespace", namespace, rewrite),),
+        edits=(ChangeObject("Namespace", namespace, add_labels),),
         commands=(kubectl("label", "namespace", namespace, *words),),
     )
 

@@ -19,19 +19,19 @@ from ganger.why.checks.check import Check
 from ganger.why.checks.queue.kueue.finding import kueue_finding
 
 
-class QueueTopologyCheck(Check):
+class KueueTopologyCheck(Check):
     codes = (Code.QUEUE_TOPOLOGY,)
 
     def run(self, case: Case) -> Iterator[Finding]:
         if (queued := queued_workload(case)) is None:
             return
-        found = queued.admission
-        if found.outcome != "waits" or found.stops or found.uncovered:
+        admission = queued.admission
+        if admission.outcome != "waits" or admission.stops or admission.uncovered:
             return
         too_large = (_never_fits_finding(queued, pods) for pods in queued.workload.pod_sets)
         if never := next(filter(None, too_large), None):
             yield never
-        elif found.no_topology:
+        elif admission.no_topology:
             yield _no_domain_room_finding(queued)
 
 
@@ -56,10 +56,10 @@ def _never_fits_finding(queued: QueuedWorkload, pods: KueuePodSet) -> Finding | 
     if not level and out.union(rooms) != set(names):
         return None  # a flavor without a topology may take them
     from ganger.why.case.job_edits import fewer_pods_remedy
-    from ganger.why.checks.queue.kueue.closed_nodes import explain_closed_nodes
+    from ganger.why.checks.queue.kueue.closed_nodes import closed_node_clauses_and_remedy
 
     where = f"the largest {level}" if level else f"flavor {flavor}"
-    closed, remedies = explain_closed_nodes(queued, pods, flavor)
+    closed, remedies = closed_node_clauses_and_remedy(queued, pods, flavor)
     limit = f"{where} has room for at most {largest[flavor]} of {pods.count}, even without other Pods"
     if level and rooms[flavor].total() >= pods.count:
         remedies.append(_prefer_topology_remedy(queued, [pods]))
@@ -74,11 +74,13 @@ def _never_fits_finding(queued: QueuedWorkload, pods: KueuePodSet) -> Finding | 
 
 def _empty_domain_capacities(queued: QueuedWorkload, pods: KueuePodSet, flavor: str) -> Counter[str]:
     alike = _empty_domain_capacities, repr(pods), flavor
-    return queued.case.cached_for_all_jobs(lambda _: queued.room.room_by_domain_if_empty(pods, flavor), alike)
+    return queued.case.cached_for_all_jobs(
+        lambda _: queued.topology_room.room_by_domain_if_empty(pods, flavor), alike
+    )
 
 
 def _no_domain_room_finding(queued: QueuedWorkload) -> Finding:
-    from ganger.why.checks.queue.kueue.closed_nodes import explain_closed_nodes
+    from ganger.why.checks.queue.kueue.closed_nodes import closed_node_clauses_and_remedy
 
     sets = {each.name: each for each in queued.workload.pod_sets}
     clauses: list[Phrase] = []
@@ -87,12 +89,12 @@ def _no_domain_room_finding(queued: QueuedWorkload) -> Finding:
         if not chosen.chosen or queued.objects.flavors[chosen.flavor].topology is None:
             continue
         pods, flavor = sets[chosen.pod_set], chosen.flavor
-        domains = queued.room.room_by_domain(queued.workload, pods, flavor)
+        domains = queued.topology_room.room_by_domain(queued.workload, pods, flavor)
         best = max(sorted(domains), key=domains.__getitem__, default="")
         if (room := domains.get(best, 0)) >= pods.count:
             continue
         where = f"{pods.required_topology}={best}" if pods.required_topology and best else f"flavor {flavor}"
-        closed, reopening = explain_closed_nodes(queued, pods, flavor)
+        closed, reopening = closed_node_clauses_and_remedy(queued, pods, flavor)
         clauses += [
             *_required_topology_clauses(pods),
             (f"there is room for at most {room} of {pods.count}, in {where}",),
@@ -100,7 +102,9 @@ def _no_domain_room_finding(queued: QueuedWorkload) -> Finding:
         clauses += closed
         remedies += reopening
     clauses = clauses or [("its pod sets do not fit together into the topology of their flavors",)]
-    if queued.wants_remedies and (required := [each for each in sets.values() if each.required_topology]):
+    if queued.should_search_remedies and (
+        required := [each for each in sets.values() if each.required_topology]
+    ):
         remedies.append(_prefer_topology_remedy(queued, required))
     return kueue_finding(queued, Code.QUEUE_TOPOLOGY, clauses, remedies, is_used_by_others=True)
 

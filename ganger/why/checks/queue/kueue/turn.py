@@ -19,7 +19,7 @@ from ganger.why.checks.queue.kueue.remedies import other_queue_remedies, queue_p
 _MAX_NAMED_BLOCKERS = 3
 
 
-class QueueTurnCheck(Check):
+class BehindOtherWorkloadCheck(Check):
     """A Workload waits because of another one that waits: the head of a StrictFIFO queue."""
 
     codes = (Code.QUEUE_BEHIND_ANOTHER, Code.QUEUE_BORROWING_BLOCKED)
@@ -73,7 +73,7 @@ class QueueTurnCheck(Check):
             yield with_stalled_job_ahead(case, found, queued.job_of(key))
 
 
-class QueueReservedCheck(Check):
+class HasQuotaNotAdmittedCheck(Check):
     """The quota is there: the job waits for admission checks, for its victims, or for Kueue's next cycle."""
 
     codes = (Code.QUEUE_ADMISSION_CHECK, Code.QUEUE_PREEMPTS, Code.QUEUE_HAS_QUOTA)
@@ -101,7 +101,7 @@ def _has_quota_finding(queued: QueuedWorkload) -> Finding:
     ]
     if admission.victims:
         clauses = [
-            (*clauses[0], " once it has preempted ", *join_first_few((job,) for job in queued.victims))
+            (*clauses[0], " once it has preempted ", *join_first_few((job,) for job in queued.victim_jobs))
         ]
     if (given := sum(admission.counts.values())) < (
         wanted := sum(each.count for each in queued.workload.pod_sets)
@@ -118,7 +118,7 @@ def _has_quota_finding(queued: QueuedWorkload) -> Finding:
         freed = ("that quota has just become free; Kueue's message is older",)
         retry = Remedy(kind=WAIT_FOR_RETRY, phrase=("wait some seconds, until Kueue tries it again",))
         return replace(waits, clauses=(*clauses, freed), remedies=(retry,))
-    if not queued.is_disputed:
+    if not queued.kueue_contradicts_model:
         return waits
     doubt = ("Kueue says otherwise: its message may be old, or its Configuration decides",)
     summary = ("ganger finds quota for it",)

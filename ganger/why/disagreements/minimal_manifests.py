@@ -22,46 +22,46 @@ _POD_FIELDS: Final = (
 _ANNOTATIONS: Final = (BIND_COMPLETED, SELECTED_NODE)
 
 
-def plain_node(manifest: Manifest, *, cordoned: bool) -> Manifest:
+def minimal_node_manifest(manifest: Manifest, *, cordoned: bool) -> Manifest:
     """Return a minimal Node manifest. With `cordoned` it takes no new Pod, but its Pods still count."""
     spec = _pick_fields(manifest.get("spec", {}), "taints unschedulable")
     if cordoned:
         spec["unschedulable"] = True
     status = _pick_fields(manifest.get("status", {}), "allocatable capacity")
-    return {**plain_object(manifest), **({"spec": spec} if spec else {}), "status": status}
+    return {**kind_and_metadata_of(manifest), **({"spec": spec} if spec else {}), "status": status}
 
 
-def plain_pod(manifest: Manifest, pod: Pod, *, in_group: bool) -> Manifest:
+def minimal_pod_manifest(manifest: Manifest, pod: Pod, *, in_group: bool) -> Manifest:
     """Return a minimal Pod manifest, with its node if any. Only with `in_group` does it name its group."""
     spec = _pick_fields(manifest["spec"], _POD_FIELDS)
     for field, containers in _pick_fields(manifest["spec"], "containers initContainers").items():
-        spec[field] = list(map(_plain_container, containers))
+        spec[field] = list(map(_minimal_container, containers))
     if pod.node is not None:
         spec["nodeName"] = pod.node
     if in_group and pod.group is not None:
         spec["schedulingGroup"] = {"podGroupName": pod.group.partition("/")[2]}
-    return {**plain_object(manifest), "spec": spec}
+    return {**kind_and_metadata_of(manifest), "spec": spec}
 
 
-def plain_group(manifest: Manifest, group: Group) -> Manifest:
+def minimal_group_manifest(manifest: Manifest, group: Group) -> Manifest:
     """Return a minimal group manifest. Groups in a tree must name a Workload, which need not exist."""
     spec = _pick_fields(
         manifest["spec"], "parentCompositePodGroupName schedulingConstraints schedulingPolicy"
     )
     if group.kind != POD_GROUP or group.parent is not None:
         spec["workloadRef"] = {"workloadName": "example", "templateName": "example"}
-    return {**plain_object(manifest), "spec": spec}
+    return {**kind_and_metadata_of(manifest), "spec": spec}
 
 
-def plain_object(manifest: Manifest) -> Manifest:
-    """Kind, name and labels of an object."""
+def kind_and_metadata_of(manifest: Manifest) -> Manifest:
+    """Return a manifest with only the apiVersion, kind, name, namespace and labels."""
     return {
         **_pick_fields(manifest, "apiVersion kind"),
         "metadata": _pick_fields(manifest["metadata"], "name namespace labels"),
     }
 
 
-def _plain_container(container: Manifest) -> Manifest:
+def _minimal_container(container: Manifest) -> Manifest:
     resources = _pick_fields(container.get("resources") or {}, "limits requests")
     return _pick_fields({**container, "resources": resources}, "name image ports resources restartPolicy")
 
@@ -76,13 +76,15 @@ def _pick_fields(fields: Mapping[str, Any], names: str) -> Manifest:
 # directly, without templates.
 
 
-def with_claims(state: State, pod: Pod, manifest: Manifest) -> Manifest:
+def with_claim_references(state: State, pod: Pod, manifest: Manifest) -> Manifest:
     """The plain `manifest` of `pod` with its claims. The devices of a Pod on a node are allocated already."""
     volumes = [
         {"name": f"volume-{number}", "persistentVolumeClaim": {"claimName": key.partition("/")[2]}}
         for number, key in enumerate(_volume_claim_keys(state, pod))
     ]
-    claims = [{"name": entry, "resourceClaimName": name} for entry, name in _resource_claims(state, pod)]
+    claims = [
+        {"name": entry, "resourceClaimName": name} for entry, name in _entry_and_claim_names(state, pod)
+    ]
     fields = {"volumes": volumes, "resourceClaims": claims}
     return {**manifest, "spec": manifest["spec"] | {name: items for name, items in fields.items() if items}}
 
@@ -102,19 +104,19 @@ def volume_manifests(state: State, pods: Sequence[Pod], nodes: Collection[str]) 
     attachments = [name for node in nodes for name in objects.attachments_on(node)]
     volumes += [objects.attachments[name].volume for name in attachments]
     capacities = (key for key, each in objects.capacities.items() if each.storage_class in unbound)
-    yield from _plain_manifests(state, kinds.CSI_DRIVER, objects.drivers)
-    yield from _plain_manifests(state, kinds.CSI_NODE, nodes)
-    yield from _plain_manifests(state, kinds.CSI_STORAGE_CAPACITY, capacities)
-    yield from _plain_manifests(state, kinds.STORAGE_CLASS, unbound)
-    yield from _plain_manifests(state, kinds.PERSISTENT_VOLUME, volumes)
-    yield from _plain_manifests(state, kinds.PERSISTENT_VOLUME_CLAIM, (claim.key for claim in claims))
-    yield from _plain_manifests(state, kinds.VOLUME_ATTACHMENT, attachments)
+    yield from _minimal_manifests(state, kinds.CSI_DRIVER, objects.drivers)
+    yield from _minimal_manifests(state, kinds.CSI_NODE, nodes)
+    yield from _minimal_manifests(state, kinds.CSI_STORAGE_CAPACITY, capacities)
+    yield from _minimal_manifests(state, kinds.STORAGE_CLASS, unbound)
+    yield from _minimal_manifests(state, kinds.PERSISTENT_VOLUME, volumes)
+    yield from _minimal_manifests(state, kinds.PERSISTENT_VOLUME_CLAIM, (claim.key for claim in claims))
+    yield from _minimal_manifests(state, kinds.VOLUME_ATTACHMENT, attachments)
 
 
 def device_manifests(state: State, pods: Sequence[Pod], nodes: Collection[str]) -> Iterator[Manifest]:
     """The claims of the pending `pods`, the pools that may reach `nodes`, and the claims that use those."""
     objects = state.devices
-    own = [f"{pod.namespace}/{name}" for pod in pods for _, name in _resource_claims(state, pod)]
+    own = [f"{pod.namespace}/{name}" for pod in pods for _, name in _entry_and_claim_names(state, pod)]
     if not own and not any(state.requests_served_by_devices(pod.spec) for pod in pods):
         return
     named = {None, *nodes}
@@ -126,10 +128,10 @@ def device_manifests(state: State, pods: Sequence[Pod], nodes: Collection[str]) 
         if claim.allocation is not None
         and any(each.device_id.pool_id in pools for each in claim.allocation.devices)
     )
-    yield from _plain_manifests(state, kinds.DEVICE_CLASS, objects.classes)
-    yield from _plain_manifests(state, kinds.DEVICE_TAINT_RULE, objects.taint_rules)
-    yield from _plain_manifests(state, kinds.RESOURCE_SLICE, slices)
-    yield from _plain_manifests(state, kinds.RESOURCE_CLAIM, (*own, *others))
+    yield from _minimal_manifests(state, kinds.DEVICE_CLASS, objects.classes)
+    yield from _minimal_manifests(state, kinds.DEVICE_TAINT_RULE, objects.taint_rules)
+    yield from _minimal_manifests(state, kinds.RESOURCE_SLICE, slices)
+    yield from _minimal_manifests(state, kinds.RESOURCE_CLAIM, (*own, *others))
 
 
 def _volume_claim_keys(state: State, pod: Pod) -> list[str]:
@@ -137,18 +139,18 @@ def _volume_claim_keys(state: State, pod: Pod) -> list[str]:
     return [key for key in keys if key in state.volumes.claims]
 
 
-def _resource_claims(state: State, pod: Pod) -> list[tuple[str, str]]:
-    """The entries of a pending Pod, each with the name of its claim."""
+def _entry_and_claim_names(state: State, pod: Pod) -> list[tuple[str, str]]:
+    """Return each `resourceClaims` entry of a pending Pod with its claim's name; none for a bound Pod."""
     named = state.claimant_of(pod).claim_names_by_entry() if pod.node is None else {}
     return [(entry, name) for entry, name in named.items() if name is not None]
 
 
-def _plain_manifests(state: State, kind: kinds.Kind, keys: Iterable[str]) -> Iterator[Manifest]:
+def _minimal_manifests(state: State, kind: kinds.Kind, keys: Iterable[str]) -> Iterator[Manifest]:
     """Yield the manifests of those `keys` that exist, sorted and each once."""
     stored = state.other_objects.get(kind.name, {})
     for key in sorted(stored.keys() & keys):
         manifest = stored[key].current_manifest()
-        plain = {**manifest, **plain_object(manifest)}
+        plain = {**manifest, **kind_and_metadata_of(manifest)}
         given = manifest["metadata"].get("annotations") or {}
         if annotations := {name: given[name] for name in _ANNOTATIONS if name in given}:
             plain["metadata"]["annotations"] = annotations

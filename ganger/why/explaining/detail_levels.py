@@ -48,13 +48,13 @@ from ganger.why.explaining.causes import cause_of_refusal
 from ganger.why.explaining.recorded_attempt import (
     findings_by_group,
     names_without_namespace,
-    preemption_part,
     refused_shapes,
+    summarize_preemption,
 )
 from ganger.why.explaining.repeated_attempt import (
     RepeatedAttempt,
-    lean_could_help,
-    only_extras_refused,
+    only_extra_members_refused,
+    siblings_lean_could_help,
 )
 
 
@@ -65,9 +65,11 @@ def add_repeated_details(analysis: Analysis, again: RepeatedAttempt, level: int)
     that have their minimum do not fit.
     """
     greedy = again.state.config.siblings == "greedy"
-    analysis = replace(analysis, lean=greedy and lean_could_help(analysis) and again.starts_lean())
-    if only_extras_refused(analysis):
-        analysis = _with_misfits(analysis, again)
+    analysis = replace(
+        analysis, lean=greedy and siblings_lean_could_help(analysis) and again.starts_with_siblings_lean()
+    )
+    if only_extra_members_refused(analysis):
+        analysis = _with_extra_member_refusals(analysis, again)
     if level == 1:
         return analysis
     return replace(
@@ -90,7 +92,7 @@ def with_not_repeated_note(analysis: Analysis, again: RepeatedAttempt) -> Analys
     )
 
 
-def _with_misfits(analysis: Analysis, again: RepeatedAttempt) -> Analysis:
+def _with_extra_member_refusals(analysis: Analysis, again: RepeatedAttempt) -> Analysis:
     """`analysis` of a tree that has its minimum, with the reasons why further members do not fit."""
     state, now, misfits = again.state, again.attempt.at, again.unfit_shapes()
     root = state.group_of(again.attempt.entity)
@@ -106,7 +108,7 @@ def _with_misfits(analysis: Analysis, again: RepeatedAttempt) -> Analysis:
 def with_eviction_details(analysis: Analysis, again: RepeatedAttempt) -> Analysis:
     """`analysis` of an evicted object, with the other candidates for eviction in the attempt `again`."""
     assert analysis.evicted is not None
-    preemption = preemption_part(again.recorded)
+    preemption = summarize_preemption(again.recorded)
     if preemption is None:
         return analysis
     preemption = _with_preemption_details(again, preemption)
@@ -137,18 +139,18 @@ def _describe_victim_choice(preemption: Preemption, *, reprieves: bool) -> str:
 def _node_overviews(
     analysis: Analysis, again: RepeatedAttempt, *, every_node: bool
 ) -> Iterator[NodeOverview]:
-    """The nodes as they were for some Pods of the attempt.
+    """Yield the filter and score results of the nodes for some Pods of the attempt.
 
     These are the Pod that the question is about, or the first of each shape that does not fit, or, in a group
     that was placed, the first of each shape.
     """
-    wanted = _pods_to_show(analysis)
+    wanted = _pod_keys_for_overviews(analysis)
     decided = analysis.verdict in (VerdictKind.SCHEDULED, VerdictKind.WAITING_ON_BINDING)
     placed = decided and analysis.object.kind != "Pod"
     seen: set[PodShape] = set()
     for turn in again.tried_pods():
         if placed:
-            if not _is_placed(analysis, turn) or turn.shape in seen:
+            if not _is_pod_on_node(analysis, turn) or turn.shape in seen:
                 continue
             seen.add(turn.shape)
         elif turn.pod.key not in wanted:
@@ -156,16 +158,14 @@ def _node_overviews(
         yield node_overview(turn, every_node=every_node)
 
 
-def _pods_to_show(analysis: Analysis) -> set[str]:
-    """The keys of the Pods for which the nodes are shown."""
+def _pod_keys_for_overviews(analysis: Analysis) -> set[str]:
     first = {each.shape.pods[0] for each in analysis.refused}
     if analysis.object.kind == "Pod":
         first.add(analysis.object.name)
     return {f"{analysis.object.namespace}/{name}" for name in first}
 
 
-def _is_placed(analysis: Analysis, turn: TriedPod) -> bool:
-    """Whether the Pod of `turn` is on a node according to `analysis`."""
+def _is_pod_on_node(analysis: Analysis, turn: TriedPod) -> bool:
     name = turn.pod.name
     return any(name in place.pods for place in analysis.bound)
 
@@ -174,14 +174,14 @@ def _is_placed(analysis: Analysis, turn: TriedPod) -> bool:
 
 
 def node_overview(turn: TriedPod, *, every_node: bool) -> NodeOverview:
-    """The nodes as they were for a Pod; with `every_node`, also each node by itself."""
+    """Return the filter and score results of the nodes for a Pod; with `every_node`, also one by one."""
     usage, shape = turn.usage, turn.shape
     evaluation = run_filters(usage, shape)
     rows = np.flatnonzero(evaluation.feasible)
     scored = _scored_nodes(turn, score_nodes(usage, shape, rows)) if len(rows) else {}
     chosen = scored.get(turn.node or "")
     others = [each for each in scored.values() if each is not chosen]
-    said = _FilterResults(turn, evaluation)
+    results = _FilterResults(turn, evaluation)
     return NodeOverview(
         pod=turn.pod.name,
         requests={name: to_quantity(name, amount) for name, amount in shape.stated_requests},
@@ -190,9 +190,9 @@ def node_overview(turn: TriedPod, *, every_node: bool) -> NodeOverview:
         chosen=chosen,
         by=None if chosen is None else "nomination" if turn.pod.nominated == turn.node else "score",
         second_best=None if chosen is None else min(others, key=_score_sort_key, default=None),
-        alike=said.grouped_by_verdict(),
+        alike=results.grouped_by_verdict(),
         weights=_score_weights(usage.profile, next(iter(scored.values()), None)),
-        nodes=said.node_verdicts(scored) if every_node else (),
+        nodes=results.node_verdicts(scored) if every_node else (),
     )
 
 
@@ -249,7 +249,7 @@ class _FilterResults:
             verdicts.append(
                 NodeVerdict(
                     node=name,
-                    verdict=self._verdict(row),
+                    verdict=self._rejections_of_node(row),
                     free={each: to_quantity(each, free[row]) for each, free in self._free.items()},
                     scores=None if points is None else points.scores,
                     total=None if points is None else points.total,
@@ -261,21 +261,23 @@ class _FilterResults:
         return AlikeNodes(
             nodes=compress_names(self._names[row] for row in rows),
             count=len(rows),
-            verdict=self._verdict(rows[0]),
+            verdict=self._rejections_of_node(rows[0]),
             free=tuple(
                 FreeRange(
                     name=name,
-                    least=self._format_free_bound(min, name, rows),
-                    most=self._format_free_bound(max, name, rows),
+                    least=self._format_min_or_max_free(min, name, rows),
+                    most=self._format_min_or_max_free(max, name, rows),
                 )
                 for name in self._free
             ),
         )
 
-    def _format_free_bound(self, choose: Callable[[list[int]], int], name: str, rows: Sequence[int]) -> str:
+    def _format_min_or_max_free(
+        self, choose: Callable[[list[int]], int], name: str, rows: Sequence[int]
+    ) -> str:
         return to_quantity(name, choose([self._free[name][row] for row in rows]))
 
-    def _verdict(self, row: int) -> tuple[Ruling, ...]:
+    def _rejections_of_node(self, row: int) -> tuple[Ruling, ...]:
         helps = not self._hopeless[row]
         return tuple(
             Ruling(filter=plugin, reason=reason, preemption_may_help=helps)
@@ -320,7 +322,7 @@ def _with_preemption_details(again: RepeatedAttempt, preemption: Preemption) -> 
     candidates: tuple[PreemptionCandidate, ...] = ()
     cleared = [] if awaited or not victims else units
     if again.entity.is_pod and not awaited:
-        nodes = again.diagnosis().resolvable
+        nodes = again.diagnose_single_pod().resolvable
         ranked = sorted(
             policy.preemption_nodes_for_pod(entity, units, nodes, at)[0], key=lambda each: each.sort_key()
         )
@@ -336,7 +338,7 @@ def _with_preemption_details(again: RepeatedAttempt, preemption: Preemption) -> 
             priority=unit.priority,
             pods=names_without_namespace(pod.key for pod in unit.pods),
             nodes=compress_names(sorted({str(pod.node) for pod in unit.pods})),
-            fate=_unit_fate(unit, victims, cleared),
+            fate=_victim_reprieved_or_spared(unit, victims, cleared),
             breaks_budget=unit.name in broken,
         )
         for order, unit in enumerate(units, 1)
@@ -350,7 +352,7 @@ def _with_preemption_details(again: RepeatedAttempt, preemption: Preemption) -> 
     )
 
 
-def _unit_fate(unit: Evicted, victims: frozenset[str], cleared: Sequence[Evicted]) -> str:
+def _victim_reprieved_or_spared(unit: Evicted, victims: frozenset[str], cleared: Sequence[Evicted]) -> str:
     if any(pod.key in victims for pod in unit.pods):
         return "victim"
     return "reprieved" if unit in cleared else "spared"

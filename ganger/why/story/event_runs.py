@@ -68,7 +68,7 @@ class PodChange(NamedTuple):
 
 @dataclass
 class EventRun:
-    """`first` and the events like it. `settled` is the position of the last one in the batch of `first`.
+    """Similar events that are shown as one. `settled` is the last one's position in the batch of `first`.
 
     `found` has the findings of an attempt, and `change` says what happened to an object that is only read.
     `objects` has the object of each payload: a subject, and how many objects have had that name so far.
@@ -93,10 +93,9 @@ class EventRun:
         self.last = stored
         self.payloads.append(payload)
         self.objects.append(about)
-        self.pod_changes += _pod_changes(payload, stored)
+        self.pod_changes += _pod_state_changes(payload, stored)
 
     def merged_with(self, others: Sequence["EventRun"]) -> "EventRun":
-        """Return a run that has the events of `others`, too."""
         every = [self, *others]
         return replace(
             self,
@@ -107,12 +106,12 @@ class EventRun:
         )
 
     @property
-    def is_called_off(self) -> bool:
+    def is_cancelled_eviction(self) -> bool:
         """Whether it has evictions, of which none was carried out."""
         return bool(self.spared) and self.spared.issuperset(self.objects)
 
     @property
-    def is_rejection(self) -> bool:
+    def is_blocking_event(self) -> bool:
         """Return True if something stopped the job from going on."""
         match self.payloads[0]:
             case ev.GroupAttempted(outcome=outcome):
@@ -125,22 +124,21 @@ class EventRun:
                 )
 
     @property
-    def is_refusal(self) -> bool:
-        """Whether it is the rejection by a scheduler or a queue."""
-        return self.is_rejection and isinstance(self.payloads[0], ev.GroupAttempted | ev.VerdictObserved)
+    def is_scheduler_or_queue_refusal(self) -> bool:
+        return self.is_blocking_event and isinstance(self.payloads[0], ev.GroupAttempted | ev.VerdictObserved)
 
     @property
-    def verdict(self) -> str:
+    def refusal_reason(self) -> str:
         """A scheduler's word for its refusal, such as `Unschedulable`; empty for other events."""
         if isinstance(first := self.payloads[0], ev.GroupAttempted):
             return OUTCOME_LABELS.get(first.outcome, "")
         return first.reason if isinstance(first, ev.VerdictObserved) else ""
 
     @property
-    def turn(self) -> LifecycleChange | None:
+    def lifecycle_change(self) -> LifecycleChange | None:
         match self.payloads[0]:
             case ev.PodEvicted() | ev.VerdictObserved(condition="DisruptionTarget", status="True"):
-                return None if self.is_called_off else LifecycleChange.EVICTED
+                return None if self.is_cancelled_eviction else LifecycleChange.EVICTED
             case _:
                 return None if self.change is None else self.change.turn
 
@@ -164,38 +162,37 @@ class EventRun:
             case ev.Advised() | ev.PodAssumed() | ev.PodNominated() | ev.Updated():
                 return self.new_minimum is None
             case _:
-                return self.turn in (LifecycleChange.MINOR, LifecycleChange.RECOVERED)
+                return self.lifecycle_change in (LifecycleChange.MINOR, LifecycleChange.RECOVERED)
 
     @property
-    def is_loss(self) -> bool:
-        """Whether it deletes or ends the job, or some of its Pods or groups."""
+    def deletes_or_ends_objects(self) -> bool:
         first = self.payloads[0]
         is_marked = isinstance(first, ev.PodUpdated | ev.Updated) and first.deletion is not None
         return (
             is_marked
             or event_ends_pod(first)
             or isinstance(first, ev.Deleted)
-            or self.turn is LifecycleChange.ENDED
+            or self.lifecycle_change is LifecycleChange.ENDED
         )
 
     @property
-    def is_counted(self) -> bool:
+    def is_described_by_count(self) -> bool:
         """Whether its text counts objects, such as `3 Pods were created`, once there are several."""
-        return self.change is None and self._kind_and_ending is not None
+        return self.change is None and self._kind_and_type_suffix is not None
 
     @property
     def is_routine(self) -> bool:
         """Whether it comes with each start or end of a job, so that it needs no line of its own again."""
         is_of_parts = isinstance(self.payloads[0], ev.PodAdded | ev.PodDeleted | ev.Added | ev.Deleted)
-        return is_of_parts or self.turn is LifecycleChange.RESUMED
+        return is_of_parts or self.lifecycle_change is LifecycleChange.RESUMED
 
     @cached_property
     def similarity_key(self) -> Hashable:
         """Return a key that is equal for runs that differ only in numbers and names."""
         first = self.payloads[0]
-        if self.turn is not None and self.turn is not LifecycleChange.ENDED:
-            return self.first.type, self.turn
-        if self.change is None and not self.is_rejection:
+        if self.lifecycle_change is not None and self.lifecycle_change is not LifecycleChange.ENDED:
+            return self.first.type, self.lifecycle_change
+        if self.change is None and not self.is_blocking_event:
             return (
                 self.first.type,
                 self.is_of_subject,
@@ -211,13 +208,13 @@ class EventRun:
         return [each for each in self.payloads if isinstance(each, ev.PodUpdated)]
 
     def describe(self, subject: str, sees: Callable[[str], bool]) -> str:
-        """One line for the story of `subject`. Events about an object that is not seen are only counted."""
+        """Summarize the events in one line. Events about an object that is not seen are only counted."""
         first = self.payloads[0]
         about = {name for payload in self.payloads for name in ev.subjects_of_event(payload)}
         by = {each.preemptor for each in self.payloads if isinstance(each, ev.PodEvicted)}
         is_seen = all(map(sees, (about | by) - {subject}))
         if self.spared:
-            return self._describe_called_off(self._details_clause() if is_seen else "")
+            return self._describe_cancelled_eviction(self._nodes_or_cause_clause() if is_seen else "")
         if not is_seen:
             return self._describe_count()
         if self.change is not None:
@@ -225,15 +222,15 @@ class EventRun:
         if isinstance(first, ev.GroupAttempted):
             assert self.found is not None
             return _describe_attempt(first, self.found, subject)
-        if len(set(self.objects)) == 1 and self.is_counted and len(self.payloads) > 1:
+        if len(set(self.objects)) == 1 and self.is_described_by_count and len(self.payloads) > 1:
             return summarize_event(self.payloads[-1], subject)
-        if len(self.payloads) == 1 or not (self.is_counted or isinstance(first, ev.BindingFailed)):
+        if len(self.payloads) == 1 or not (self.is_described_by_count or isinstance(first, ev.BindingFailed)):
             return summarize_event(first, subject) + self._other_pods_clause()
-        return self._describe_phases() or self._describe_count() + self._details_clause()
+        return self._describe_pod_phase_counts() or self._describe_count() + self._nodes_or_cause_clause()
 
-    def _describe_called_off(self, by: str) -> str:
+    def _describe_cancelled_eviction(self, by: str) -> str:
         count, what = len(self.spared), "release" if self._is_release else "preemption"
-        if not self.is_called_off:
+        if not self.is_cancelled_eviction:
             return f"{self._describe_count()}{by}; the {what} of {count} of them was called off"
         they = by_count(count, "it was", "they were")
         return f"the {what} of {count_noun(count, 'Pod')}{by} was called off; {they} not stopped"
@@ -243,15 +240,15 @@ class EventRun:
         return f" (the same for {count_noun(pods - 1, 'other Pod')})" if pods > 1 else ""
 
     @property
-    def _kind_and_ending(self) -> tuple[str, str] | None:
+    def _kind_and_type_suffix(self) -> tuple[str, str] | None:
         name = "PodBound" if isinstance(self.payloads[0], ev.BindingCompleted) else self.first.type
         return next(((name.removesuffix(end), end) for end in _VERBS if name.endswith(end)), None)
 
     def _describe_count(self) -> str:
         """Return text such as `128 Pods were created`."""
-        if self._kind_and_ending is None:
+        if self._kind_and_type_suffix is None:
             return f"{count_noun(len(self.payloads), 'event')} of type {self.first.type}"
-        (kind, ending), count = self._kind_and_ending, len(set(self.objects))
+        (kind, ending), count = self._kind_and_type_suffix, len(set(self.objects))
         happened = "released" if self._is_release else _VERBS[ending]
         return f"{count_noun(count, kind)} {by_count(count, 'was', 'were')} {happened}"
 
@@ -259,7 +256,7 @@ class EventRun:
     def _is_release(self) -> bool:
         return all(isinstance(each, ev.PodEvicted) and each.released for each in self.payloads)
 
-    def _details_clause(self) -> str:
+    def _nodes_or_cause_clause(self) -> str:
         match self.payloads[0]:
             case ev.PodBound() | ev.PodPlaced():
                 nodes = {each.node for each in self.payloads if isinstance(each, ev.PodBound | ev.PodPlaced)}
@@ -272,7 +269,7 @@ class EventRun:
             case _:
                 return ""
 
-    def _describe_phases(self) -> str:
+    def _describe_pod_phase_counts(self) -> str:
         last = {
             pod: "being deleted" if each.deletion else pod_phase_in(each)
             for pod, each in zip(self.objects, self.payloads, strict=True)
@@ -304,11 +301,11 @@ def group_into_runs(cluster: Cluster, events: Iterable[StoredEvent], subject: st
             in_batch.clear()
             generations = Generations()
         last_batch, last_at = batch, stored.at
-        found = None
+        findings = None
         if isinstance(payload, ev.GroupAttempted):
-            found = payload if payload.same_as is None else findings_at(payload.same_as)
-        change, about = changes.describe(payload, stored), _object_of(payload)
-        source, result = _repeat_keys(payload, found, change)
+            findings = payload if payload.same_as is None else findings_at(payload.same_as)
+        change, about = changes.describe(payload, stored), _main_subject_of(payload)
+        source, result = _source_and_result_keys(payload, findings, change)
         earlier, alike = (
             in_row.get(source),
             (stored.type, result, generations.generation_of(payload), about == subject),
@@ -319,7 +316,7 @@ def group_into_runs(cluster: Cluster, events: Iterable[StoredEvent], subject: st
             run = in_batch[alike]
         else:
             run = in_batch[alike] = EventRun(
-                stored, stored, batch, stored.position, found, change, about == subject
+                stored, stored, batch, stored.position, findings, change, about == subject
             )
             runs.append(run)
         created[about] += isinstance(payload, ev.Added | ev.PodAdded)
@@ -335,10 +332,10 @@ def group_into_runs(cluster: Cluster, events: Iterable[StoredEvent], subject: st
             in_row.clear()
         else:
             in_row[source] = result, run
-    return _mark_new_minimums(runs)
+    return _mark_min_count_changes(runs)
 
 
-def _mark_new_minimums(runs: list[EventRun]) -> list[EventRun]:
+def _mark_min_count_changes(runs: list[EventRun]) -> list[EventRun]:
     minimum = None
     for run in (each for each in runs if each.is_of_subject):
         for each in run.payloads:
@@ -349,8 +346,7 @@ def _mark_new_minimums(runs: list[EventRun]) -> list[EventRun]:
     return runs
 
 
-def pod_named_in(payload: ev.Payload) -> str | None:
-    """Return the key of the Pod that `payload` creates, binds, changes or deletes."""
+def changed_pod_key(payload: ev.Payload) -> str | None:
     if isinstance(payload, ev.PodAdded | ev.PodUpdated | ev.PodDeleted):
         return payload.key
     if isinstance(payload, ev.PodBound | ev.PodPlaced | ev.PodAssumed | ev.BindingFailed):
@@ -358,13 +354,13 @@ def pod_named_in(payload: ev.Payload) -> str | None:
     return None
 
 
-def _object_of(payload: ev.Payload) -> str:
+def _main_subject_of(payload: ev.Payload) -> str:
     """Return the subject of the Pod that `payload` is about, or else its first subject."""
     subjects = ev.subjects_of_event(payload)
     return next((each for each in subjects if each.startswith("Pod/")), subjects[0])
 
 
-def _pod_changes(payload: ev.Payload, stored: StoredEvent) -> list[PodChange]:
+def _pod_state_changes(payload: ev.Payload, stored: StoredEvent) -> list[PodChange]:
     stage: str | None
     match payload:
         case ev.PodAdded() | ev.PodUpdated() if (phase := pod_phase_in(payload)) in TERMINAL_PHASES:
@@ -377,10 +373,10 @@ def _pod_changes(payload: ev.Payload, stored: StoredEvent) -> list[PodChange]:
             stage = None
         case _:
             return []
-    return [PodChange(stored.position, stored.at, str(pod_named_in(payload)), stage)]
+    return [PodChange(stored.position, stored.at, str(changed_pod_key(payload)), stage)]
 
 
-def _repeat_keys(
+def _source_and_result_keys(
     payload: ev.Payload, found: ev.GroupAttempted | None, change: ReadChange | None
 ) -> tuple[Hashable, Hashable]:
     """Return two keys: the source that repeats such an event (or None), and what a run must share."""
@@ -426,12 +422,12 @@ class Generations:
             self._newest = self._of_pods[f"Pod/{payload.key}"] = self._next
         pod = next((each for each in ev.subjects_of_event(payload) if each.startswith("Pod/")), None)
         generation = self._newest if pod is None else self._of_pods.get(pod, 0)
-        if _is_loss(payload):
+        if _is_pod_deleted_or_failed(payload):
             self._next = max(self._next, generation + 1)
         return generation
 
 
-def _is_loss(payload: ev.Payload) -> bool:
+def _is_pod_deleted_or_failed(payload: ev.Payload) -> bool:
     if isinstance(payload, ev.PodUpdated):
         return payload.deletion is not None or pod_phase_in(payload) == "Failed"
     return isinstance(payload, ev.PodDeleted)
