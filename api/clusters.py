@@ -120,7 +120,7 @@ class Clusters:
                 served = self._open[name] = self._start_serving(self._verify_and_open(name))
             elif served.log.seen.loss is not None:
                 served.tail.close()
-                served.cluster.start_over()
+                served.cluster.reload_after_store_rollback()
                 self.store.change_feed.reset_rewound_streams()
                 served = self._open[name] = self._build_served_cluster(served.cluster, served.requests)
             return served

@@ -12,7 +12,7 @@ from starlette.exceptions import HTTPException
 
 from ganger.api.replies import json_reply
 from ganger.domain.errors import BadRequest, GangerError, NotFound, Refused
-from ganger.worker.error_status import status_body, status_code
+from ganger.worker.error_status import http_status_code, status_body
 
 log = logging.getLogger("ganger.api")
 
@@ -97,7 +97,7 @@ def add_error_handlers(app: FastAPI) -> None:
 
 def error_response(error: GangerError) -> Response:
     """Return `error` as a response with a Kubernetes `Status`."""
-    reply = json_reply(status_body(error), code=status_code(error))
+    reply = json_reply(status_body(error), code=http_status_code(error))
     if isinstance(error, TooManyRequests):
         reply.headers["Retry-After"] = str(RETRY_AFTER_S)
     if reply.status_code == 401:

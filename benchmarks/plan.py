@@ -18,7 +18,7 @@ from benchmarks.startup import GANGER, usage_of
 from ganger.cli.policies import default_policy_config
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER
 from ganger.plan.load import KueueChange, LoadWorkload, load_of_trace
-from ganger.plan.run import run_load
+from ganger.plan.run import simulate_load
 from ganger.simulate.trace_jobs import QUEUE
 from ganger.simulate.traces import Trace
 from reference.gpu_policy import made_up_trace, waits_of
@@ -40,7 +40,7 @@ def _one_run(trace: Trace) -> list[Row]:
     load, runs = load_of_trace(trace), []
 
     def run(policy: str = GPU) -> None:
-        runs.append(run_load(load, load.nodes, default_policy_config(policy), policy=policy, count=0))
+        runs.append(simulate_load(load, load.nodes, default_policy_config(policy), policy=policy, count=0))
 
     cost = 1 / median_ratio(run, lambda: waits_of(trace), runs=1)
     baseline = 1 / median_ratio(lambda: run(KUBE_SCHEDULER), run, runs=1)
@@ -68,7 +68,7 @@ def _with_queues(trace: Trace) -> list[Row]:
     plain = load_of_trace(trace)
     jobs = tuple(replace(job, workload=LoadWorkload()) for job in plain.jobs)
     queued = replace(plain, queues=tuple(changes), jobs=jobs)
-    run = partial(run_load, nodes=plain.nodes, config=default_policy_config(GPU), policy=GPU, count=0)
+    run = partial(simulate_load, nodes=plain.nodes, config=default_policy_config(GPU), policy=GPU, count=0)
     cost = 1 / median_ratio(lambda: run(queued), lambda: run(plain), runs=1)
     what = f"{trace.name} with its {len(quotas)} teams as ClusterQueues of one cohort"
     return [Row("P93", what, "without queues", cost, THE_COST)]

@@ -10,7 +10,7 @@ from benchmarks.harness import Row
 from ganger.cli.policies import default_policy_config
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER
 from ganger.plan.load import Load, load_of_trace
-from ganger.plan.run import run_load
+from ganger.plan.run import simulate_load
 from ganger.simulate.traces import Trace, read_trace
 from reference.gpu_policy import made_up_trace
 
@@ -34,7 +34,11 @@ def measure() -> list[Row]:
 
 def _compared(name: str, load: Load) -> list[Row]:
     ours, theirs = (
-        asdict(run_load(load, load.nodes, default_policy_config(policy), policy=policy, count=0).wait_seconds)
+        asdict(
+            simulate_load(
+                load, load.nodes, default_policy_config(policy), policy=policy, count=0
+            ).wait_seconds
+        )
         for policy in (GPU, KUBE_SCHEDULER)
     )
     return [

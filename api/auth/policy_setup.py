@@ -12,7 +12,7 @@ from ganger.api.auth.reviews import KubernetesAuthority
 from ganger.api.auth.server_options import KUBERNETES, NO_AUTH, ServerOptions
 from ganger.api.auth.token_file import TokenFile
 from ganger.domain.errors import GangerError
-from ganger.sources.api_server.opening import find_access
+from ganger.sources.api_server.opening import resolve_cluster_access
 
 log = logging.getLogger("ganger.auth")
 
@@ -32,7 +32,7 @@ def access_policy_from_options(options: ServerOptions, cluster: str) -> Iterator
     if options.auth is None or options.auth == NO_AUTH:
         yield AccessPolicy(None, options.read_only)
     elif options.auth == KUBERNETES:
-        access = find_access(options.context, options.kubeconfig)
+        access = resolve_cluster_access(options.context, options.kubeconfig)
         with closing(KubernetesAuthority(access, cluster, audiences=options.token_audiences)) as reviews:
             reviews.check_reviews_allowed()
             yield AccessPolicy(reviews, options.read_only)

@@ -158,7 +158,7 @@ class KubernetesAuthority:
         except Empty:
             raise ClusterError(f"all {CONNECTIONS} connections to the API server are busy") from None
         try:
-            return client.post_review(path, review, _ReviewBody).status
+            return client.post_auth_review(path, review, _ReviewBody).status
         finally:
             self._free.put(client)
 

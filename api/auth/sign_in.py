@@ -16,7 +16,7 @@ from ganger.api.errors import unknown_route_error
 from ganger.api.pages.links import ROOT, Links
 from ganger.api.pages.templating import html_response
 from ganger.domain.errors import BadRequest, Refused
-from ganger.worker.error_status import status_code
+from ganger.worker.error_status import http_status_code
 
 MAX_TOKEN_BYTES: Final = 4000
 """Browsers drop a cookie of more than 4096 bytes."""
@@ -105,7 +105,7 @@ def _render_form(request: Request, wanted: str, refusal: Refused | None = None) 
 
 def _render_page(title: str, refusal: Refused | None, **values: object) -> Response:
     error = "" if refusal is None or isinstance(refusal, NoToken) else str(refusal)
-    code = 200 if refusal is None else status_code(refusal)
+    code = 200 if refusal is None else http_status_code(refusal)
     page = html_response("sign_in.html", {"title": title, "error": error, "root": ROOT, **values}, code=code)
     # With `no-referrer` a form is sent with `Origin: null`, and refused as that of another site.
     page.headers["Referrer-Policy"] = "same-origin"

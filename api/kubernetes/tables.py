@@ -15,7 +15,7 @@ from ganger.api.replies import json_reply
 from ganger.domain.kube.kinds import Kind
 from ganger.tables.printer_columns import Header, build_table
 from ganger.tables.status_words import Shown, key_of
-from ganger.tables.table_facts import TableFacts, collect_table_facts, needs_table_facts
+from ganger.tables.table_facts import TableFacts, collect_computed_column_values, table_needs_cluster_state
 from ganger.worker.cluster import Cluster
 
 _META: Final = "meta.k8s.io/v1"
@@ -89,13 +89,13 @@ def _state_values_for_columns(
     cluster: Cluster, kind: Kind, objects: Sequence[Shown], view: StateAndTime
 ) -> TableFacts:
     now = cluster.clock.now() if view.now is None else view.now
-    if not needs_table_facts(kind):
+    if not table_needs_cluster_state(kind):
         return TableFacts(now)
     keys = list(map(key_of, objects))
     if view.state is not None:
-        return collect_table_facts(view.state, kind, keys, now)
+        return collect_computed_column_values(view.state, kind, keys, now)
     with cluster.lock:
-        return collect_table_facts(cluster.state, kind, keys, now)
+        return collect_computed_column_values(cluster.state, kind, keys, now)
 
 
 def _column_definition(header: Header) -> Mapping[str, Any]:

@@ -26,7 +26,7 @@ from ganger.domain.errors import GangerError
 from ganger.domain.gpus.cards import Gpus, to_card_count
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.upcasters import EVENT_READER
-from ganger.report.projection import with_claims_divided
+from ganger.report.projection import split_shared_claim_gpus
 from ganger.report.rows import GpuPeriod, JobRow
 from ganger.worker.cluster import Cluster
 
@@ -107,7 +107,7 @@ class GpuUsage:
             after = head
         if self._tracker is None or (log, after) != (self._log, self._position):
             self._tracker, self._on_nodes = JobTracker(self.cluster, self.cluster.state_at(after)), {}
-            rows, counted_keys = self._tracker.open_rows(), set(self._counted.values())
+            rows, counted_keys = self._tracker.rows_of_open_jobs(), set(self._counted.values())
             self._counted = {
                 row.id: _job_key(row)
                 for row in rows
@@ -118,13 +118,13 @@ class GpuUsage:
         self._tracker.fold_events(
             EVENT_READER.decode_event(each.type, each.line) for each in log.read(after, head)
         )
-        (closed, steps), rows = self._tracker.pop_closed_rows(), self._tracker.open_rows()
+        (closed, steps), rows = self._tracker.pop_closed_rows(), self._tracker.rows_of_open_jobs()
         self._add_waits_to_histogram([*closed, *rows])
         self._counted = {row.id: self._counted[row.id] for row in rows if row.id in self._counted}
         on_nodes = self._on_nodes | {step.node: step.gpus for step in steps}
         self._on_nodes = {node: gpus for node, gpus in on_nodes.items() if gpus}
         gpus = _GpuTotals(sum(on_nodes.values()), Counter(), Counter())
-        for row in with_claims_divided(rows):
+        for row in split_shared_claim_gpus(rows):
             allocated, waiting = _gpus_of_open_periods(row.allocated), _gpus_of_open_periods(row.waiting)
             if allocated or waiting:
                 gpus.allocated[row.namespace] += allocated

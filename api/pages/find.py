@@ -14,9 +14,9 @@ from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import state_as_of
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.state.snapshots.codec import copy_state
-from ganger.history.lookup.named_like import similar_objects
+from ganger.history.lookup.partial_names import objects_with_similar_name
 from ganger.history.lookup.search import search_objects
-from ganger.history.times.moments import is_moment
+from ganger.history.times.moments import is_position_time_or_age
 from ganger.history.times.written_times import AGE
 from ganger.store.catalog import stream_names, stream_summaries
 from ganger.worker.cluster import Cluster
@@ -81,7 +81,9 @@ def find(request: Request, served: ExistingCluster, text: SearchText = "", at: A
         results=results[:MAX_RESULTS],
         more=len(results) > MAX_RESULTS,
         clusters=clusters,
-        similar=[] if results or clusters else similar_objects(state, name.rpartition("/")[2], sees),
+        similar=[]
+        if results or clusters
+        else objects_with_similar_name(state, name.rpartition("/")[2], sees),
     )
 
 
@@ -101,6 +103,10 @@ def _split_name_and_moment(cluster: Cluster, words: list[str]) -> tuple[str, str
     for name, rest in (([], words), (words[:1], words[1:]), (words[:2], words[2:]), (words[-1:], words[:-1])):
         text = " ".join(rest).removeprefix("at ")
         may_be_name = AGE.fullmatch(text) is not None and not text.startswith("-")
-        if moment := text if is_moment(text) and not may_be_name else resolve_human_time(cluster, text):
+        if (
+            moment := text
+            if is_position_time_or_age(text) and not may_be_name
+            else resolve_human_time(cluster, text)
+        ):
             return "/".join(name).lower(), moment
     return "/".join(words).lower(), None

@@ -33,13 +33,13 @@ from ganger.domain.workloads.jobs.registry import READERS
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE
 from ganger.domain.workloads.read_scope import summarize_missing_rights
 from ganger.history.gaps import describe_gaps_at
-from ganger.history.group_titles import GroupTitles
+from ganger.history.group_origins import GroupOrigins
 from ganger.history.timeline import DAY
-from ganger.history.times.moments import MOMENT_FORMS, Moment, human_time_to_rfc3339, is_moment
+from ganger.history.times.moments import MOMENT_FORMS, Moment, human_time_to_rfc3339, is_position_time_or_age
 from ganger.why.case.case import SCHEDULED_KINDS
 from ganger.why.quota.tree import has_queues
 from ganger.worker.cluster import Cluster
-from ganger.worker.error_status import status_code
+from ganger.worker.error_status import http_status_code
 
 At = Annotated[
     str | None, BeforeValidator(lambda text: text or None), Query(description=f"as of {MOMENT_FORMS}")
@@ -84,7 +84,7 @@ class PageRoute(PastStateRoute):
 async def _redirect_to_exact_time(request: Request) -> Response | None:
     """A redirect if `at` is a time such as `yesterday 14:30`, so that the address means the same tomorrow."""
     at = request.query_params.get("at")
-    if not at or is_moment(at):
+    if not at or is_position_time_or_age(at):
         return None
     exact = await run_in_threadpool(resolve_human_time, (await get_existing_cluster(request)).cluster, at)
     if exact is None:
@@ -134,7 +134,7 @@ class PageFrame:
         self.has_queues = has_queues(state)
         queues = state.read_objects.get(CLUSTER_QUEUE.name, {})
         self.names = ObjectLinker(
-            GroupTitles(cluster), Links(request, at), frozenset(queues if self.sees_all else ())
+            GroupOrigins(cluster), Links(request, at), frozenset(queues if self.sees_all else ())
         )
         self._values |= {
             "changed": self.link_with_parameters,
@@ -256,7 +256,9 @@ async def _error_page(request: Request, error: GangerError) -> Response:
 
 async def _redacted_error_values(request: Request, error: GangerError) -> dict[str, object]:
     try:
-        return await run_in_threadpool(redact_page_values, request, {"error": str(error)}, status_code(error))
+        return await run_in_threadpool(
+            redact_page_values, request, {"error": str(error)}, http_status_code(error)
+        )
     except GangerError as outage:  # the filter needs the store and the user's rights
         return {"error": str(outage)}
 
@@ -270,7 +272,7 @@ async def _redacted_error_values(request: Request, error: GangerError) -> dict[s
 class ObjectLinker:
     """Formats and links object names. `queues`: the ClusterQueues with a link. `own`: the page's subject."""
 
-    titles: GroupTitles
+    titles: GroupOrigins
     links: Links
     queues: frozenset[str]
     own: str = ""

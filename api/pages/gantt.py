@@ -16,8 +16,8 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.wording import format_gpus, gpu_noun
-from ganger.history.node_users import SCHEDULED, NodesHeld, next_start
-from ganger.history.timeline import DAY, MIN_POINTS, TimeWindow, build_timeline, queryable_window
+from ganger.history.node_users import SCHEDULED, NodesHeld, first_scheduled_moment_after
+from ganger.history.timeline import DAY, MIN_POINTS, TimeWindow, build_timeline, window_from_log_start_to_now
 from ganger.history.times.moments import Moment
 from ganger.report.projection import ProjectionStopped
 from ganger.report.rows import JobRow
@@ -45,7 +45,7 @@ def _gantt_template_values(cluster: Cluster, page: PageFrame, answer: Explanatio
     target = answer.object
     about = kind_named(target.kind), target.subject.partition("/")[2]
     if answer.entity is not None:
-        until = next_start(cluster, *about, after=page.position)
+        until = first_scheduled_moment_after(cluster, *about, after=page.position)
     elif answer.before is not None and answer.since is not None:  # it is deleted
         until = Moment(page.position, parse_rfc3339(answer.since))
     else:
@@ -107,7 +107,7 @@ def longest_waits_template_values(
     cluster: Cluster, kept: PageCache, page: PageFrame, is_shown: Callable[[str], bool]
 ) -> dict[str, object]:
     """Return the template values for the chart of the longest waits, shown only at the log's end."""
-    head, begin = cluster.log.head(), queryable_window(cluster).begin
+    head, begin = cluster.log.head(), window_from_log_start_to_now(cluster).begin
     if page.position < head.position or head.at <= begin:
         return {"longest": None}
     since = max(begin, head.at - _DAYS * DAY)
@@ -128,9 +128,9 @@ def longest_waits_chart(jobs: Iterable[JobRow], logged: TimeWindow, links: Links
     """Chart the longest waits, on an axis as long as these. Return None if no job waited."""
     rows, ends = [], []
     for job in nlargest(
-        _LONGEST_WAITS_SHOWN, jobs, key=lambda each: sum(each.life.wait_durations(logged.end))
+        _LONGEST_WAITS_SHOWN, jobs, key=lambda each: sum(each.lifecycle.wait_durations(logged.end))
     ):
-        if wait := sum(job.life.wait_durations(logged.end)):
+        if wait := sum(job.lifecycle.wait_durations(logged.end)):
             periods = [BarPeriod("waits", job.created, job.ended if job.started is None else job.started)]
             if job.started is not None:
                 stopped = next((each for each in job.preempted if each > job.started), job.ended)
@@ -155,7 +155,8 @@ def _link_to_mid_wait(job: JobRow, logged: TimeWindow, links: Links) -> str:
     """
     subject = f"{job.kind}/{job.namespace}/{job.name}"
     edges = (
-        max(each, logged.begin) for each in accumulate((job.created, *job.life.wait_durations(logged.end)))
+        max(each, logged.begin)
+        for each in accumulate((job.created, *job.lifecycle.wait_durations(logged.end)))
     )
     length, begin = max((end - begin, begin) for begin, end in pairwise(edges))
     if not length:  # a saved cluster has one moment

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from ganger.api.pages.frame import PageFrame
 from ganger.domain.describing.figures import LogMoment, ObjectRef
 from ganger.domain.findings.phrase import Ref
-from ganger.history.group_titles import GroupTitles
+from ganger.history.group_origins import GroupOrigins
 from ganger.why.answer.explanation import Explanation
 from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import plan_job_with_all_pods
@@ -92,7 +92,7 @@ def _fit_map_for_uncreated_pods(case: Case, explanation: Explanation) -> NodeMap
     return replace(found, object=explanation.object, group=None, pod=None)
 
 
-def _with_job_names(cluster_map: NodeMap, titles: GroupTitles) -> NodeMap:
+def _with_job_names(cluster_map: NodeMap, titles: GroupOrigins) -> NodeMap:
     """Name the users of nodes by their jobs in a map with large cells: people know a gang by its job."""
     if sum(len(each.nodes) for each in cluster_map.domains) > FEW_NODES:
         return cluster_map

@@ -68,7 +68,7 @@ def render_plan_chart(plan: CapacityPlan, goal: WaitGoal | None) -> str:
     """Return the chart as SVG. `plan` must have a run."""
     # A run whose nodes came and went is no point on the line of those with a fixed number.
     plan = replace(plan, runs=tuple(run for run in plan.runs if not run.nodes_as_recorded) or plan.runs)
-    whole, plan = plan, plan.with_counted_job_figures()
+    whole, plan = plan, plan.with_only_goal_job_waits()
     fewest, most = plan.runs[0].nodes, plan.runs[-1].nodes
     left, right = (fewest, most) if fewest < most else (fewest - 1, most + 1)
     step = next(

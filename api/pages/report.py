@@ -26,8 +26,8 @@ from ganger.api.routers.report import PARTIAL_REPORT_NOTE
 from ganger.api.url_parameters import parse_time, state_as_of
 from ganger.domain.kube.ages import format_duration, format_seconds
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339
-from ganger.history.timeline import TimeWindow, choose_round_step, queryable_window
-from ganger.history.times.moments import MOMENT_FORMS, human_time_to_rfc3339, is_moment
+from ganger.history.timeline import TimeWindow, choose_round_step, window_from_log_start_to_now
+from ganger.history.times.moments import MOMENT_FORMS, human_time_to_rfc3339, is_position_time_or_age
 from ganger.report.gpu_time_series import mean_gpu_series
 from ganger.report.projection import ProjectionStopped, build_projection
 from ganger.report.report import build_report
@@ -128,7 +128,7 @@ def report(request: Request, served: ExistingCluster, query: Annotated[_Query, Q
         figures=list(_headline_report_figures(totals)),
         chart=gpu_chart(projection, begin, end, sees) if begin < end else None,
         longest=longest_waits_chart(
-            jobs, TimeWindow(queryable_window(cluster).begin, projection.end), page.now
+            jobs, TimeWindow(window_from_log_start_to_now(cluster).begin, projection.end), page.now
         ),
         as_json=[
             (f"by {each}", page.now.api("/report", **json_parameters, by=each))
@@ -141,7 +141,7 @@ def report(request: Request, served: ExistingCluster, query: Annotated[_Query, Q
 
 def _parse_time_field(cluster: Cluster, field: str, text: str | None) -> int | None:
     """Parse the time in a field of the form, which can also be a text such as `yesterday 14:30`."""
-    if text is None or is_moment(text):
+    if text is None or is_position_time_or_age(text):
         return parse_time(cluster, field, text)
     try:
         exact = human_time_to_rfc3339(cluster, text)

@@ -51,8 +51,13 @@ from ganger.domain.kube.kinds import (
     find_kind,
     not_found_error,
 )
-from ganger.history.history import HistoryEntry, decode_decision, stored_events_of, to_history_entries
-from ganger.history.job_progress import PodSetProgress, count_last_phases, progress_of
+from ganger.history.history import (
+    HistoryEntry,
+    decode_attempt_or_advice,
+    stored_events_of,
+    to_history_entries,
+)
+from ganger.history.job_progress import PodSetProgress, count_pods_by_last_phase, pod_set_progress_of
 from ganger.history.lookup.named_jobs import JobFinder
 from ganger.history.timeline import gang_timeline_of
 from ganger.store.catalog import stream_names
@@ -259,7 +264,7 @@ def _render_object_page(
         page = PageFrame(request, served.cluster, at, state, now)
         page.enable_live_updates(subjects_for_live_updates(state, kind, key))
         members = paginate_members(state, kind, key, after=query.members, limit=MEMBERS_PER_PAGE)
-        progress = progress_of(state, subject)
+        progress = pod_set_progress_of(state, subject)
     query.configure_page(page, subject)
     sees, position = make_visibility_predicate(request), None if at is None else page.position
     explanation = why(cluster, kind, key, position=position, now=now, level=level, sees=sees)
@@ -313,7 +318,9 @@ def _job_size_and_headline_figures(
     if progress is None:
         is_gone = answer.waiting_since is None
         phases = (
-            count_last_phases(cluster.log, answer.object.subject, answer.at.position) if is_gone else None
+            count_pods_by_last_phase(cluster.log, answer.object.subject, answer.at.position)
+            if is_gone
+            else None
         )
     else:
         phases = progress.phases
@@ -338,6 +345,6 @@ def _visible_decisions(request: Request, cluster: Cluster, until: int) -> Iterat
         ROWS_PER_PAGE + 1 if user_access_of(request).sees_all else None,
     )
     for stored in newest_decisions(cluster, until=until, limit=limit):
-        entity = decode_decision(stored).entity
+        entity = decode_attempt_or_advice(stored).entity
         if sees(entity):
             yield _Decision(entity, next(to_history_entries([stored], entity, event_at)))

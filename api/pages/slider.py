@@ -24,7 +24,13 @@ from ganger.api.pages.timeline_chart import (
     column_start_times,
 )
 from ganger.api.url_parameters import parse_time, pick_aliased_parameter
-from ganger.history.timeline import GangTimeline, TimeWindow, moments_at, queryable_window, window_of_log
+from ganger.history.timeline import (
+    GangTimeline,
+    TimeWindow,
+    chart_window_of_log,
+    sample_cluster_at_times,
+    window_from_log_start_to_now,
+)
 from ganger.report.projection import ProjectionStopped
 from ganger.worker.cluster import Cluster
 
@@ -48,8 +54,8 @@ def _timeline_template_values(
     request: Request, served: ServedCluster, page: PageFrame, life: Life | None
 ) -> dict[str, object]:
     cluster = served.cluster
-    head, possible = cluster.log.head(), queryable_window(cluster)
-    whole = window_of_log(cluster, possible)
+    head, possible = cluster.log.head(), window_from_log_start_to_now(cluster)
+    whole = chart_window_of_log(cluster, possible)
     if head.at == whole.begin and page.has_queues:
         return _backlog_chart_values_of_dump(request, served, page)
     gang = None if life is None else life(possible)
@@ -60,7 +66,7 @@ def _timeline_template_values(
     window = chosen or usual
     starts = column_start_times(window)
     times = [possible.clamp(each) for each in starts]
-    moments = moments_at(cluster, times, starts.step)
+    moments = sample_cluster_at_times(cluster, times, starts.step)
     view = choose_chart_view(request, served, page, times, moments)
     if not view.resources and chosen is None:
         return {"chart": None}

@@ -22,10 +22,10 @@ from ganger.history.timeline import ResourceInTime, TimelineMoment, TimeWindow, 
 from ganger.history.times.moments import Moment
 from ganger.report.gpu_time_series import (
     Level,
-    describe_guessed_shares,
-    gpu_levels_at,
+    add_gpu_counts_to_moments,
+    describe_guessed_gpu_shares,
+    gpu_supply_and_demand_at,
     job_counts_at,
-    moments_with_gpus,
 )
 from ganger.report.projection import ProjectionStopped
 from ganger.report.rows import Projection
@@ -261,10 +261,10 @@ def choose_chart_view(
         return _view_of_pod_requests(moments, every, chosen)._replace(note=note)
     if not page.sees_all:
         return _view_of_pod_requests(moments, resources, chosen)
-    counted = moments_with_gpus(served.cluster, moments, is_asked=chosen == CARDS)
+    counted = add_gpu_counts_to_moments(served.cluster, moments, is_asked=chosen == CARDS)
     if counted is None:  # it takes long, so the cards come last
         return _view_of_pod_requests(moments, [*resources, CARDS] if resources else [], chosen)
-    if chosen == CARDS or any(each.has_other_gpus for each in counted.moments):
+    if chosen == CARDS or any(each.gpus_differ_from_resources for each in counted.moments):
         view = _view_of_pod_requests(counted.moments, [CARDS, *resources], chosen)
         return view._replace(note=counted.guessed if view.resource == CARDS else "")
     return _view_of_pod_requests(moments, resources, chosen)
@@ -275,13 +275,15 @@ def backlog_chart_view(
 ) -> ChartView:
     """Show GPU cards if there are any, unless the user chose jobs. Only visible jobs count as waiting."""
     is_shown = cache(user_access_of(request).can_see_namespace)
-    cards = gpu_levels_at(projection, times, is_shown)
+    cards = gpu_supply_and_demand_at(projection, times, is_shown)
     resources = [CARDS, JOBS] if any(map(any, cards)) else [JOBS]
     if CARDS not in resources or page.chosen.get("resource") == JOBS:
         note = "" if page.sees_all else "Only the jobs of your namespaces are counted."
         return ChartView(resources, JOBS, job_counts_at(projection, times, is_shown), note)
     if page.sees_all:
-        return ChartView(resources, CARDS, cards, describe_guessed_shares(projection, times[0], times[-1]))
+        return ChartView(
+            resources, CARDS, cards, describe_guessed_gpu_shares(projection, times[0], times[-1])
+        )
     return ChartView(
         resources, CARDS, cards, "Of the jobs that wait, only those of your namespaces are counted."
     )

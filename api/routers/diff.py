@@ -12,7 +12,7 @@ from ganger.api.schemas import openapi_responses
 from ganger.api.url_parameters import From, To, parse_optional_moment, pick_aliased_parameter
 from ganger.domain.describing.difference import StateDifference
 from ganger.domain.errors import BadRequest
-from ganger.history.diff import compare_moments
+from ganger.history.diff import diff_cluster_between
 from ganger.history.times.moments import MOMENT_FORMS
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LimitedRoute)
@@ -35,7 +35,7 @@ def diff(
     if first is None:
         raise BadRequest("since: Required value (its other name is from)")
     return json_reply(
-        compare_moments(
+        diff_cluster_between(
             cluster, first, parse_optional_moment(cluster, *pick_aliased_parameter("until", until, "to", to))
         )
     )

@@ -17,7 +17,7 @@ from ganger.api.schemas import Head, openapi_responses
 from ganger.api.url_parameters import parse_optional_moment
 from ganger.domain.errors import NotFound
 from ganger.history.times.moments import MOMENT_FORMS
-from ganger.replay.exporting.log_window import align_to_batches, window_beginning_at
+from ganger.replay.exporting.log_window import align_range_to_batches, build_window_beginning
 from ganger.store.files.archive import head_and_export_lines
 from ganger.store.verify import verify_log_start
 
@@ -59,13 +59,13 @@ def export(served: ExistingCluster, since: Since = None, until: Until = None) ->
         parse_optional_moment(cluster, "since", since, may_precede=True),
         parse_optional_moment(cluster, "until", until),
     )
-    begin, end = align_to_batches(cluster.log, first and first.position, last and last.position)
+    begin, end = align_range_to_batches(cluster.log, first and first.position, last and last.position)
     if end is not None and end < begin:
         raise bad_value_error("until", until, f"must not be before since, {since}")
     with cluster.log.consistent_view() as frozen:
         verify_log_start(frozen)
     # The events are read in short transactions, so a slow client does not block the database.
-    _, lines = head_and_export_lines(cluster.log, beginning=window_beginning_at(cluster, begin), until=end)
+    _, lines = head_and_export_lines(cluster.log, beginning=build_window_beginning(cluster, begin), until=end)
     return _StreamWithSendTimeout(
         _join_into_chunks(lines), media_type=NDJSON, headers={"X-Accel-Buffering": "no"}
     )

@@ -35,7 +35,7 @@ from ganger.api.url_parameters import check_not_future
 from ganger.domain.admission.label_selectors import matches_labels
 from ganger.domain.describing.kube_events import KubeEvent
 from ganger.domain.kube.kinds import not_found_error
-from ganger.history.kube_events import as_core_v1_event, as_events_k8s_io, events_about_pod, recent_events
+from ganger.history.kube_events import as_core_v1_event, as_events_k8s_io_v1, events_about_pod, recent_events
 from ganger.history.times.moments import Moment
 from ganger.worker.cluster import Cluster
 
@@ -155,7 +155,7 @@ def _paginate(shown: list[dict[str, Any]], then: Moment, limit: int, *, counted:
 
 
 def _event_formatter(resource: Resource) -> Callable[[KubeEvent], dict[str, Any]]:
-    return as_events_k8s_io if resource is GROUP_EVENTS else as_core_v1_event
+    return as_events_k8s_io_v1 if resource is GROUP_EVENTS else as_core_v1_event
 
 
 def _event_key(event: KubeEvent) -> str:

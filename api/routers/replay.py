@@ -11,7 +11,7 @@ from ganger.api.concurrency_limits import LimitedRoute, has_disconnected
 from ganger.api.replies import json_reply
 from ganger.api.schemas import openapi_responses
 from ganger.domain.errors import BadRequest
-from ganger.replay.replay import ReplayResult, StoredLog, replay, snapshots_of
+from ganger.replay.replay import ReplayResult, StoredLog, replay, snapshot_store_of
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
 
@@ -30,7 +30,7 @@ def check(request: Request, served: ExistingCluster, against_current: AgainstCur
     """Repeats all decisions up to the newest event. The answer comes at the end."""
     log = served.cluster.log
     source = _CancellableLog(log, request)
-    return json_reply(replay(source, snapshots=snapshots_of(log), against_current=against_current))
+    return json_reply(replay(source, snapshots=snapshot_store_of(log), against_current=against_current))
 
 
 class _CancellableLog(StoredLog):

@@ -15,7 +15,7 @@ from ganger.api.url_parameters import From, To, parse_optional_moment, pick_alia
 from ganger.domain.kube.kinds import kind_named
 from ganger.history.timeline import DEFAULT_POINTS, MAX_POINTS, MIN_POINTS, Timeline, build_timeline
 from ganger.history.times.moments import MOMENT_FORMS
-from ganger.report.gpu_time_series import timeline_with_gpus
+from ganger.report.gpu_time_series import add_gpu_counts_to_timeline
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LimitedRoute)
 
@@ -55,5 +55,7 @@ def cluster_over_time(
         subject = kind_named(kind), key
     found = build_timeline(cluster, first, last, points=points, about=subject)
     return json_reply(
-        timeline_with_gpus(cluster, found, is_asked=gpus) if user_access_of(request).sees_all else found
+        add_gpu_counts_to_timeline(cluster, found, is_asked=gpus)
+        if user_access_of(request).sees_all
+        else found
     )

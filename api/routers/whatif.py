@@ -15,11 +15,11 @@ from ganger.api.errors import bad_value_error, pydantic_error_to_bad_request
 from ganger.api.replies import json_reply
 from ganger.api.schemas import RequestBody, openapi_responses, request_body_schema
 from ganger.api.url_parameters import AT_HELP, parse_moment
-from ganger.history.times.moments import parse_span_us
+from ganger.history.times.moments import parse_duration_us
 from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.deleted_jobs import delete_from_fork, parse_kind_to_delete
 from ganger.whatif.node_changes import NodeChanges, NodeCopies
-from ganger.whatif.unknown_kinds import unknown_job_answers
+from ganger.whatif.unknown_kinds import unjudged_results_of_unknown_jobs
 from ganger.whatif.whatif import DEADLINE_S, WhatIf, strip_version_fields, whatif
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
@@ -114,7 +114,7 @@ def _run_whatif(cluster: Cluster, question: WhatIfRequest, request: Request) -> 
             question.drain,
         ),
         all_waiting=question.all_waiting,
-        unknown=unknown_job_answers(question.apply, cluster.state),
+        unknown=unjudged_results_of_unknown_jobs(question.apply, cluster.state),
     )
 
 
@@ -130,6 +130,6 @@ def _parse_simulated_duration_us(text: str | None) -> int | None:
     if text is None:
         return None
     try:
-        return parse_span_us(text)
+        return parse_duration_us(text)
     except ValueError as error:
         raise bad_value_error("for", text, str(error)) from error

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from ganger.advising.logged_advice import last_advice
-from ganger.advising.second_scheduler import SecondScheduler
+from ganger.advising.shadow_scheduler import ShadowScheduler
 from ganger.domain.describing.advice import advice_on_entity
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import canonical_json
@@ -30,12 +30,12 @@ MAX_BACKLOG: Final = 20_000
 
 
 class Adviser:
-    """Gives advice on all that is written to `cluster` after the first call of `advice`. For one thread."""
+    """Computes what ganger would have decided for new events of a recorded cluster. For one thread."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
         self._log = cluster.log
-        self._scheduler: SecondScheduler | None = None
+        self._scheduler: ShadowScheduler | None = None
         self._unseen: deque[Event] = deque()
         self._listed: deque[str] = deque()
         self._findings: dict[str, bytes] = {}
@@ -46,22 +46,22 @@ class Adviser:
         """Position and time of the last look for incomplete groups."""
         cluster.listen(self._queue_new_events)
 
-    def advice(self) -> list[Advised]:
+    def compute_new_advice(self) -> list[Advised]:
         """Return the advice that the caller must write. Call it after each batch, and as time passes.
 
         The first call, also after `pause`, means that the log has all kinds of objects.
         """
         if len(self._unseen) > MAX_BACKLOG:
             self.pause()
-        scheduler = self._scheduler or self._start_second_scheduler()
+        scheduler = self._scheduler or self._start_shadow_scheduler()
         end = self._cluster.clock.now() + TIME_SLICE_US
         try:
             found = [
                 *self._advise_on_new_events(scheduler, end),
-                *self._advise_on_listed_refusals(scheduler, end),
+                *self._advise_on_initial_refusals(scheduler, end),
                 *self._advise_on_incomplete_groups(scheduler.state),
             ]
-            return [advice for advice in found if self._record_if_changed(advice, scheduler.state)]
+            return [advice for advice in found if self._remember_and_check_changed(advice, scheduler.state)]
         except BaseException:
             self.pause()  # its State may have stopped within the batch
             raise
@@ -78,23 +78,23 @@ class Adviser:
         if self._scheduler is not None:
             self._unseen.extend(events)
 
-    def _start_second_scheduler(self) -> SecondScheduler:
+    def _start_shadow_scheduler(self) -> ShadowScheduler:
         with self._cluster.lock:
-            scheduler = self._scheduler = SecondScheduler(self._cluster, copy_state(self._cluster.state))
+            scheduler = self._scheduler = ShadowScheduler(self._cluster, copy_state(self._cluster.state))
         self._listed = deque(scheduler.refused_entity_names())
         self._began = scheduler.state.position
         self._looked = self._began, self._cluster.clock.now()
         return scheduler
 
-    def _advise_on_new_events(self, scheduler: SecondScheduler, end: int) -> Iterator[Advised]:
+    def _advise_on_new_events(self, scheduler: ShadowScheduler, end: int) -> Iterator[Advised]:
         for advice in scheduler.advise_on_events(self._unseen.popleft() for _ in range(len(self._unseen))):
             if advice is not None:
                 yield advice
             if self._cluster.clock.now() >= end:
                 return
 
-    def _advise_on_listed_refusals(self, scheduler: SecondScheduler, end: int) -> Iterator[Advised]:
-        """Advice on refusals from before the beginning that have none yet."""
+    def _advise_on_initial_refusals(self, scheduler: ShadowScheduler, end: int) -> Iterator[Advised]:
+        """Yield advice on the refusals that existed before the adviser started and have none yet."""
         while self._listed and self._cluster.clock.now() < end:
             entity = scheduler.state.queue.entities.get(self._listed.popleft())
             if entity is None or entity.snapshot > self._began:
@@ -117,17 +117,17 @@ class Adviser:
             if settled and (advice := advice_on_entity(state, entity, now)) is not None:
                 yield advice
 
-    def _record_if_changed(self, advice: Advised, state: State) -> bool:
+    def _remember_and_check_changed(self, advice: Advised, state: State) -> bool:
         """Remember `advice`, and return whether it differs from the last advice for its entity."""
         before, entity = self._findings.get(advice.entity), state.queue.entities.get(advice.entity)
         is_old = entity is None or entity.arrival <= self._began
         if before is None and is_old and (last := last_advice(self._cluster, advice.entity)) is not None:
-            before = finding_digest(last)
-        self._findings[advice.entity] = finding_digest(advice)
+            before = advice_digest(last)
+        self._findings[advice.entity] = advice_digest(advice)
         return self._findings[advice.entity] != before
 
 
-def finding_digest(advice: Advised) -> bytes:
+def advice_digest(advice: Advised) -> bytes:
     """Hash the texts of `advice`, without free amounts and nodes, which change with each other Pod."""
     texts = [
         advice.message,

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from ganger.advising.scheduler_verdicts import HasManifests, gang_system_adapter, is_admitted
-from ganger.advising.unread_kinds import unread_kinds
+from ganger.advising.unread_kinds import unread_kinds_needed_by
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.kube.kinds import VOLUME_KINDS
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
@@ -36,7 +36,7 @@ _IN_SENTENCES: Final = {
 }
 
 
-def unjudged_factors(
+def unmodelled_factors(
     cluster: Cluster,
     state: State,
     pods: Sequence[Pod],
@@ -45,7 +45,7 @@ def unjudged_factors(
     refused_then: bool | None,
     copy: HasManifests | None = None,
 ) -> Iterator[str]:
-    """Yield the unjudged factors that may decide about `pods` of `group`, for which ganger finds room.
+    """Yield what ganger does not model and may block `pods` of `group`, although they would fit.
 
     If ganger refused them at the time of the refusal, the scheduler lacked room: then quota did not decide.
     `state` can be that of a `copy` of the cluster.
@@ -53,18 +53,18 @@ def unjudged_factors(
     if lacks_other_namespaces(state, for_certain=refused_then is not False):
         yield UNREAD_PODS
     yield from dict.fromkeys(
-        VOLUMES if kind in VOLUME_KINDS else RESOURCE_CLAIMS for kind in unread_kinds(state, pods)
+        VOLUMES if kind in VOLUME_KINDS else RESOURCE_CLAIMS for kind in unread_kinds_needed_by(state, pods)
     )
     has_queues = any(
         each is not None and each.has_queues
-        for each in _custom_schedulers(copy or cluster, pods, group).values()
+        for each in _adapters_by_custom_scheduler(copy or cluster, pods, group).values()
     )
     if has_queues and not refused_then and not is_admitted(cluster, state, group):
         yield QUOTA
-    yield from unknown_plugins(copy or cluster, state, pods, group)
+    yield from unmodelled_scheduler_factors(copy or cluster, state, pods, group)
 
 
-def unknown_plugins(
+def unmodelled_scheduler_factors(
     cluster: HasManifests, state: State, pods: Sequence[Pod], group: Group | None
 ) -> list[str]:
     """`plugins of NAME` for each scheduler of `pods` that ganger does not know.
@@ -73,7 +73,9 @@ def unknown_plugins(
     """
     found = []
     for name in (
-        name for name, adapter in _custom_schedulers(cluster, pods, group).items() if adapter is None
+        name
+        for name, adapter in _adapters_by_custom_scheduler(cluster, pods, group).items()
+        if adapter is None
     ):
         if (policy := published_policy(state, name)) is None:
             found.append(f"plugins of {name}")
@@ -82,7 +84,7 @@ def unknown_plugins(
     return found
 
 
-def _custom_schedulers(
+def _adapters_by_custom_scheduler(
     cluster: HasManifests, pods: Sequence[Pod], group: Group | None
 ) -> "dict[str, GangSystemAdapter | None]":
     """The schedulers of `pods` but for the default one, with their adapters."""
@@ -94,12 +96,12 @@ def _custom_schedulers(
     return {name: own or adapter_for_scheduler(name) for name in names}
 
 
-def may_decide_clause(not_judged: Sequence[str]) -> str:
+def unmodelled_factors_clause(not_judged: Sequence[str]) -> str:
     """Return a clause such as `its volumes may decide`."""
     return f"{' and '.join(_IN_SENTENCES.get(each, f'the {each}') for each in not_judged)} may decide"
 
 
-def describe_unjudged_factor(not_judged: str) -> str:
+def describe_unmodelled_factor(not_judged: str) -> str:
     """Return a phrase such as `its volumes`."""
     return _IN_SENTENCES.get(not_judged, "another plugin")
 
@@ -110,10 +112,10 @@ def describe_unjudged_factor(not_judged: str) -> str:
 ManifestOf: TypeAlias = Callable[[Pod | Group], Mapping[str, Any]]
 
 
-def unjudged_gang_fields(
+def unmodelled_gang_fields(
     state: State, manifest_of: ManifestOf, group: Group | None, pods: Sequence[Pod], *, all_fit: bool
 ) -> list[str]:
-    """The fields that may refuse `pods` of `group` although there is room for them, or for their minimum."""
+    """Return the unmodelled gang fields and annotations that may block `pods` although they fit."""
     from ganger.domain.workloads.gang_systems.registry import adapter_for_scheduler
     from ganger.domain.workloads.gang_systems.volcano import MINIMUM_OF_TASKS
 
@@ -127,7 +129,9 @@ def unjudged_gang_fields(
     return [each for each in dict.fromkeys(found) if not (all_fit and each == MINIMUM_OF_TASKS)]
 
 
-def find_topology_alias(state: State, system: "GangSystemAdapter | None", group: Group | None) -> str | None:
+def find_topology_key_on_no_node(
+    state: State, system: "GangSystemAdapter | None", group: Group | None
+) -> str | None:
     """A level of topology in the tree of `group` that no node has as a label, if `system` has aliases."""
     if system is None or group is None or not system.topology_aliases:
         return None

@@ -17,13 +17,13 @@ if TYPE_CHECKING:
 
 
 class HasManifests(Protocol):
-    """A cluster, or a copy of one."""
+    """A source of manifests by log position: a cluster, or a copy of one."""
 
     def manifest_at(self, position: int) -> Mapping[str, Any]: ...
 
 
 class SchedulerRefusal(NamedTuple):
-    """Why a scheduler does not start something, in its own `words`.
+    """Another scheduler's refusal to start a Pod or a group, with its message in `words`.
 
     `position` is where in the log it last refused it, and `at` when, as far as it reports. That last message
     need not name the cause: `words` are older ones that do, if there are any.
@@ -40,11 +40,11 @@ class _LoggedVerdict(NamedTuple):
 
     @property
     def is_vague(self) -> bool:
-        return names_no_cause(self.words)
+        return is_vague_verdict(self.words)
 
 
-def names_no_cause(words: VerdictObserved) -> bool:
-    """Whether a verdict leaves open why something does not start."""
+def is_vague_verdict(words: VerdictObserved) -> bool:
+    """Return whether the scheduler's message is empty or names no cause."""
     from ganger.domain.workloads.gang_systems.registry import is_vague_message
 
     return not words.message or is_vague_message(words.message)
@@ -70,8 +70,8 @@ def find_scheduler_refusal(cluster: Cluster, state: State, record: Pod | Group) 
 def refusal_messages(cluster: Cluster, state: State, record: Pod | Group) -> list[str]:
     """Return the schedulers' current messages on why `record`, its group or its members do not start."""
     own = record.subject if isinstance(record, Pod) else None
-    said = [each.words for each in _current_refusals(cluster, state, record)]
-    about = [words for words in said if words.subject == own] or said
+    refusals = [each.words for each in _current_refusals(cluster, state, record)]
+    about = [words for words in refusals if words.subject == own] or refusals
     return [words.message for words in about]
 
 
@@ -99,7 +99,7 @@ def gang_system_adapter(cluster: HasManifests, group: Group | None) -> "GangSyst
 
 
 def is_declared_by_labels(cluster: HasManifests, group: Group) -> bool:
-    """Whether the two labels of its Pods declare `group`."""
+    """Return whether `group` is defined only by labels on its Pods."""
     if (system := gang_system_adapter(cluster, group)) is None:
         return False
     from ganger.domain.workloads.gang_systems.labelled import PodLabelGangAdapter
@@ -107,9 +107,9 @@ def is_declared_by_labels(cluster: HasManifests, group: Group) -> bool:
     return isinstance(system, PodLabelGangAdapter)
 
 
-def verdicts_about(cluster: Cluster, state: State, group: Group) -> Iterator[VerdictObserved]:
+def verdicts_about_group(cluster: Cluster, state: State, group: Group) -> Iterator[VerdictObserved]:
     """Yield all verdicts ever logged for `group` and its members, also deleted ones, newest first."""
-    return (said.words for said in _read_verdicts(cluster, state, _verdict_subjects(state, group)))
+    return (said.words for said in _read_verdicts(cluster, state, _log_subjects_with_verdicts(state, group)))
 
 
 def verdicts_about_pod(cluster: Cluster, state: State, subject: str, uid: str) -> Iterator[VerdictObserved]:
@@ -118,10 +118,13 @@ def verdicts_about_pod(cluster: Cluster, state: State, subject: str, uid: str) -
 
 
 def _current_refusals(cluster: Cluster, state: State, record: Pod | Group) -> Iterator[_LoggedVerdict]:
-    """The refusals that still count, newest first: the last one of each kind of each object, and where that
-    does not name a cause also older ones, up to one that does."""
+    """Yield the refusals that still apply, newest first.
+
+    These are the last one for each object and condition, and after a vague one older ones, up to one that
+    names a cause.
+    """
     over: set[tuple[str, str]] = set()
-    for verdict in _read_verdicts(cluster, state, _verdict_subjects(state, record)):
+    for verdict in _read_verdicts(cluster, state, _log_subjects_with_verdicts(state, record)):
         about = verdict.words.subject, verdict.words.condition
         if about in over or not _is_still_relevant(state, verdict.words):
             continue
@@ -131,7 +134,7 @@ def _current_refusals(cluster: Cluster, state: State, record: Pod | Group) -> It
             over.add(about)
 
 
-def _verdict_subjects(state: State, record: Pod | Group) -> list[str]:
+def _log_subjects_with_verdicts(state: State, record: Pod | Group) -> list[str]:
     """Return the subjects with the verdicts about `record`. Those of Pods are also under their PodGroup."""
     if isinstance(record, Pod):
         return [record.subject if record.group is None else f"{POD_GROUP}/{record.group}"]

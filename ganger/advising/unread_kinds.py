@@ -14,30 +14,30 @@ from ganger.domain.workloads.read_scope import forbidden_resources, is_listing_f
 _IF_STARTED: Final = ", unless it has only just started"
 
 
-def unread_kinds(state: State, pods: Sequence[Pod]) -> list[Kind]:
+def unread_kinds_needed_by(state: State, pods: Sequence[Pod]) -> list[Kind]:
     """The kinds that are missing to be sure that `pods` of an observed cluster fit, each once."""
-    found = [kind for pod in pods for kind in unread_volume_kinds(state, pod)]
-    found += [kind for pod in pods for kind in unread_device_kinds(state, pod)]
+    kinds = [kind for pod in pods for kind in unread_volume_kinds(state, pod)]
+    kinds += [kind for pod in pods for kind in unread_device_kinds(state, pod)]
     if (
-        RESOURCE_CLAIM not in found
+        RESOURCE_CLAIM not in kinds
         and any(needs_devices(state, pod) for pod in pods)
-        and _has_unread_allocations(state)
+        and _has_unread_device_claims(state)
     ):
-        found.append(RESOURCE_CLAIM)
-    return list(dict.fromkeys(found))
+        kinds.append(RESOURCE_CLAIM)
+    return list(dict.fromkeys(kinds))
 
 
-def save_kinds_sentence(kinds: Iterable[Kind]) -> str:
+def kubectl_get_advice_sentence(kinds: Iterable[Kind]) -> str:
     """A sentence with the command that saves `kinds`."""
     return f"Save what was not read {_kubectl_get_clause(kinds)}"
 
 
 def unread_kinds_hint(state: State, kinds: Sequence[Kind]) -> str:
     """A clause that follows the names of the unread `kinds`: the rule to add, or else how to save them."""
-    return missing_rbac_rule(state, kinds) or f"save them {_kubectl_get_clause(kinds)}"
+    return describe_missing_rbac_rule(state, kinds) or f"save them {_kubectl_get_clause(kinds)}"
 
 
-def missing_rbac_rule(state: State, kinds: Sequence[Kind]) -> str | None:
+def describe_missing_rbac_rule(state: State, kinds: Sequence[Kind]) -> str | None:
     """The rule of RBAC that lets ganger read the unread `kinds`; None if it did not ask an API server."""
     if (observed := state.observed) is None:
         return None
@@ -50,7 +50,7 @@ def missing_rbac_rule(state: State, kinds: Sequence[Kind]) -> str | None:
 
 
 def find_forbidden_kind(state: State, word: str) -> Kind | None:
-    """The kind that an API server did not let ganger list, by its `normalize_kind`."""
+    """Return the kind called `word` (normalized) if RBAC forbade listing it; else None."""
     for plural, _, group in (each.partition(".") for each in forbidden_resources(state)):
         if normalize_kind(plural) == word:
             return Kind(name=word, group=group, versions=(), plural=plural)
@@ -63,14 +63,14 @@ def _kubectl_get_clause(kinds: Iterable[Kind]) -> str:
 
 
 def describe_unread_kinds(state: State, kinds: Sequence[Kind]) -> str:
-    """A ResourceSlice that is not understood is named instead: saving it again would not help."""
+    """Describe which `kinds` are missing and how to save them, or name an unparsable ResourceSlice."""
     slices = sorted(state.devices.not_understood) if RESOURCE_SLICE in kinds else []
     missing = [kind for kind in kinds if kind is not RESOURCE_SLICE or not slices]
     sentences = [f"ganger does not understand ResourceSlice {first_few(slices)}"] if slices else []
     if forbidden := [kind.plural for kind in missing if is_listing_forbidden(state, kind)]:
         sentences.append(f"ganger could not read {', '.join(dict.fromkeys(forbidden))}")
     if allowed := [kind for kind in missing if not is_listing_forbidden(state, kind)]:
-        sentences.append(save_kinds_sentence(allowed))
+        sentences.append(kubectl_get_advice_sentence(allowed))
     return ". ".join(sentences)
 
 
@@ -78,7 +78,7 @@ def needs_devices(state: State, pod: Pod) -> bool:
     return bool(pod.spec.entries or state.requests_served_by_devices(pod.spec))
 
 
-def _has_unread_allocations(state: State) -> bool:
+def _has_unread_device_claims(state: State) -> bool:
     """Whether Pods on nodes have claims that were not read, so that their devices seem to be free."""
     no_claims = never_read_kinds(state, RESOURCE_CLAIM)
     for pod in state.pods.values():

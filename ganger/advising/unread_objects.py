@@ -29,7 +29,7 @@ class UnreadNodes(NamedTuple):
     all_of_them: bool
 
 
-def unread_nodes(cluster: Cluster, state: State) -> UnreadNodes | None:
+def find_unread_nodes(cluster: Cluster, state: State) -> UnreadNodes | None:
     """The Nodes that were not read; None if nothing shows that there are any.
 
     A list has all Nodes or none: a Pod in it that runs on another Node has outlived that one.
@@ -52,8 +52,8 @@ def unread_nodes(cluster: Cluster, state: State) -> UnreadNodes | None:
     return UnreadNodes(text, all_of_them=False)
 
 
-def has_read_pods(cluster: Cluster, state: State) -> bool:
-    """Whether a Pod that `state` lacks does not exist. A file shows that only by another Pod."""
+def is_pod_list_trustworthy(cluster: Cluster, state: State) -> bool:
+    """Return whether Pods were read, so that a missing Pod does not exist. A file must contain one."""
     if state.observed is None or state.pods or readable_namespaces(state):
         return True
     is_refused = any(lack.startswith(f"{POD.resource} could not") for lack in state.observed.lacks)
@@ -77,7 +77,7 @@ def deleted_nodes_with_pods(cluster: Cluster, state: State) -> set[str]:
     if not state.node_records:
         return {name for name in missing if was_ever_in_log(cluster, state, f"{NODE.name}/{name}")}
     if is_snapshot_without_history(state) and _has_listed_from_server(state):
-        return {name for name in missing if not _is_node_unreadable(cluster, state, name)}
+        return {name for name in missing if not _is_node_unparsable(cluster, state, name)}
     return missing.difference(_unread_nodes_with_pods(cluster, state))
 
 
@@ -86,7 +86,7 @@ def _missing_nodes_with_pods(state: State) -> set[str]:
     return used - state.node_records.keys()
 
 
-def _is_node_unreadable(cluster: Cluster, state: State, node: str) -> bool:
+def _is_node_unparsable(cluster: Cluster, state: State, node: str) -> bool:
     return any(cluster.log.history(f"{NotUnderstood.__name__}/{node}", until=state.position))
 
 
@@ -97,7 +97,7 @@ def _unread_nodes_with_pods(cluster: Cluster, state: State) -> Iterator[str]:
     """
     is_listed = (NODE.name, "") in state.listed
     for name in _missing_nodes_with_pods(state):
-        if is_listed and not _is_node_unreadable(cluster, state, name):
+        if is_listed and not _is_node_unparsable(cluster, state, name):
             continue
         if not was_ever_in_log(cluster, state, f"{NODE.name}/{name}"):
             yield name

@@ -30,21 +30,21 @@ def rereadable_path(file: Path, *, folders: bool = False) -> Iterator[Path]:
     """
     if file.is_dir() and not folders:
         raise CannotDo(f"{file} is a folder: give a file in it")
-    with errors_with_file_name(file):
+    with add_file_name_to_errors(file):
         if file != STDIO_PATH and (file.is_file() or file.is_dir() or not file.exists()):
             yield file
             return
         with NamedTemporaryFile() as copy:
             with nullcontext(sys.stdin.buffer) if file == STDIO_PATH else file.open("rb") as source:
                 if folders:
-                    _copy_dump(source, copy, display_name_of(file))
+                    _copy_with_size_limit(source, copy, display_name_of(file))
                 else:
                     shutil.copyfileobj(source, copy)
             copy.flush()
             yield Path(copy.name)
 
 
-def _copy_dump(source: IO[bytes], copy: IO[bytes], name: str) -> None:
+def _copy_with_size_limit(source: IO[bytes], copy: IO[bytes], name: str) -> None:
     from ganger.sources.saved.limits import MOST_OF_DUMP
 
     while piece := source.read(_CHUNK_BYTES):
@@ -57,8 +57,8 @@ def _copy_dump(source: IO[bytes], copy: IO[bytes], name: str) -> None:
 
 
 @contextmanager
-def errors_with_file_name(file: Path) -> Iterator[None]:
-    """Turn errors in a file into CannotDo with its name."""
+def add_file_name_to_errors(file: Path) -> Iterator[None]:
+    """Re-raise BadArchive and CorruptLog as CannotDo with the name of `file`."""
     try:
         yield
     except (BadArchive, CorruptLog) as error:
@@ -79,11 +79,11 @@ def first_line_of(path: Path) -> bytes:
 
 def require_empty_stream(settings: Settings) -> None:
     """Raise StreamNotEmpty if the cluster has events. Call it before reading a long file."""
-    from ganger.cli.open_cluster import opened_store
+    from ganger.cli.open_cluster import open_configured_store
     from ganger.store.errors import StoreMissing, StreamNotEmpty
     from ganger.store.log import EventLog
 
-    with suppress(StoreMissing), opened_store(settings, create=False) as store:
+    with suppress(StoreMissing), open_configured_store(settings, create=False) as store:
         newest = EventLog(store, settings.cluster).head().position
         if newest:
             raise StreamNotEmpty(settings.cluster, newest)
@@ -91,7 +91,7 @@ def require_empty_stream(settings: Settings) -> None:
 
 def import_exported_log(settings: Settings, path: Path) -> "LogHead":
     """Import an exported log, after all its events were validated."""
-    from ganger.cli.open_cluster import opened_store, save_snapshots
+    from ganger.cli.open_cluster import open_configured_store, save_snapshots_or_warn
     from ganger.replay.exporting.validate_log import validate_log
     from ganger.replay.replay import ArchivedLog
     from ganger.store.files.compression import open_archive, read_lines
@@ -104,9 +104,9 @@ def import_exported_log(settings: Settings, path: Path) -> "LogHead":
         validate_log(log, bar)
     with (
         open_archive(path, "r") as source,
-        opened_store(settings, create=True) as store,
+        open_configured_store(settings, create=True) as store,
         progress_bar("importing") as bar,
     ):
         head = import_log(store, settings.cluster, read_lines(source), progress=bar)
-        save_snapshots(store, [settings.cluster])
+        save_snapshots_or_warn(store, [settings.cluster])
     return head

@@ -36,7 +36,7 @@ def write_atomically(file: Path, *, private: bool = False) -> Iterator[Path]:
     target = file.resolve()
     part = target.with_name(f".part-{file.name}")  # the ending of the given name decides on compression
     try:
-        descriptor = _open_locked(part)
+        descriptor = _open_with_exclusive_lock(part)
         try:
             os.ftruncate(descriptor, 0)
             if private:
@@ -61,7 +61,7 @@ def write_atomically(file: Path, *, private: bool = False) -> Iterator[Path]:
     _fsync_folder(target.parent)
 
 
-def _open_locked(part: Path) -> int:
+def _open_with_exclusive_lock(part: Path) -> int:
     """The descriptor of the temporary file `part`, locked against other processes.
 
     The file may be there from a process that was killed. Raises BlockingIOError if another process has the

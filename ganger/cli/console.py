@@ -40,7 +40,6 @@ STATUS_COLOURS: Mapping[str, str] = {
     "gated": "yellow",
     "incomplete": "yellow",
 }
-"""The colours of words in a column of states."""
 
 COLUMN_GAP = "   "
 
@@ -48,13 +47,13 @@ CONTINUATION_PREFIX = "| "
 """The prefix of each further line of a message, which could otherwise look like a line of ganger."""
 
 _MIN_WIDTH: Final = 40
-"""In fewer columns, a label leaves no space for its text."""
+"""The narrowest layout. In fewer columns, a label leaves no space for its text."""
 
 _COLLECTED_NOTES: ContextVar[list[str] | None] = ContextVar("notes", default=None)
 
 
 class Screen(NamedTuple):
-    """The width for which text is laid out. `is_pipe`: neither a terminal nor `COLUMNS` gave it."""
+    """The output's width in columns. `is_pipe`: neither a terminal nor `COLUMNS` gave it."""
 
     width: int
     is_pipe: bool = False
@@ -76,7 +75,6 @@ def current_screen(stream: TextIO | None = None) -> Screen:
 
 
 def escape_to_one_line(text: str) -> str:
-    """Replace the unsafe characters and line breaks of `text` by visible ones."""
     return replace_unsafe_characters(text).replace("\n", "\u240a")
 
 
@@ -116,7 +114,7 @@ def collect_notes(notes: list[str] | None = None) -> Iterator[list[str]]:
 
 
 def staleness_notes(gaps: "Sequence[str] | UnsetType") -> list[str]:
-    """Return a "may be out of date" note for each gap of the record that an answer falls in."""
+    """Return a "may be out of date" note for each period in which the cluster was not watched."""
     return [f"This may be out of date: {gap}" for gap in gaps or ()]
 
 
@@ -135,7 +133,6 @@ class _NoteHandler(logging.Handler):
 
 @contextmanager
 def print_logs_as_notes(logger: str) -> Iterator[None]:
-    """Print the records of `logger` as notes in the context."""
     handler = _NoteHandler()
     logging.getLogger(logger).addHandler(handler)
     logging.getLogger(logger).propagate = False  # a server in this process would print them again
@@ -168,7 +165,7 @@ def _rich_console(stream: TextIO) -> "Console":
 
 
 def print_text(text: "Text") -> None:
-    """Print a text, with its colours if they are wanted."""
+    """Print a rich Text to standard output, in colour only on a terminal."""
     text.plain = replace_unsafe_characters(text.plain)
     if wants_colour(sys.stdout):
         _rich_console(sys.stdout).print(text)
@@ -177,14 +174,12 @@ def print_text(text: "Text") -> None:
 
 
 def print_json(value: Any) -> None:
-    """Print plain data or structs as indented JSON."""
     import msgspec
 
     print(escape_unsafe_characters(msgspec.json.format(msgspec.json.encode(value), indent=2).decode()))
 
 
-def print_data(value: Any, output: str) -> None:
-    """Print plain data or structs; `output` is `json` or `yaml`."""
+def print_json_or_yaml(value: Any, output: str) -> None:
     if output == "json":
         print_json(value)
         return
@@ -213,7 +208,6 @@ class ProgressBar:
         self._task = None if display is None else display.add_task(title, total=None)
 
     def __call__(self, done: int, total: int | None = None) -> None:
-        """Show that `done` of `total` steps are done."""
         if self._display is not None and self._task is not None:
             self._display.update(self._task, completed=done, total=total)
 

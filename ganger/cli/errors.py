@@ -27,6 +27,5 @@ def format_usage_error(error: click.ClickException) -> str:
 
 
 def format_os_error(error: OSError) -> str:
-    """Return the message of `error`, after the name of its file."""
     text = f"the disk is full ({error.strerror})" if error.errno == errno.ENOSPC else error.strerror or error
     return f"{f'{error.filename}: ' if error.filename else ''}{text}"

@@ -36,8 +36,7 @@ KUBECTL_PLUGIN = "kubectl ganger"
 """The name of the command that kubectl starts as `kubectl-ganger`."""
 
 _GC_THRESHOLD = 200_000
-"""New objects after which Python collects garbage: more than most commands create. By default it would do
-that dozens of times while modules are imported, which creates no garbage."""
+"""The number of new objects after which Python collects garbage; imports create many, but no garbage."""
 
 _ESCAPE_ERROR_HANDLER = "ganger.escaped"
 
@@ -87,14 +86,11 @@ COMMANDS = {name: text for commands in HELP_SECTIONS.values() for name, text in 
 
 
 class LazyCommands(click.Group):
-    """The subcommands, each imported only when it is used."""
-
     def list_commands(self, ctx: click.Context) -> list[str]:
-        """The names of all subcommands, in the order of the help."""
         return list(COMMANDS)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        """The subcommand of this name, None if there is none."""
+        """Import and return the subcommand of this name; None if there is none."""
         if cmd_name not in COMMANDS:
             return None
         module = cmd_name.replace("-", "_")
@@ -187,23 +183,25 @@ def run(arguments: Sequence[str], program: str = "ganger") -> int:
         error.show()
         return EXIT_ERROR
     except click.ClickException as error:
-        return _print_failure(f"error: {_usage_message(error)}")
+        return _print_error_for_exit_code(f"error: {_usage_error_with_help_hint(error)}")
     except FromServer as error:
-        return _print_failure(str(error))
+        return _print_error_for_exit_code(str(error))
     except GangerError as error:
-        return _print_failure(f"error: {error}")
+        return _print_error_for_exit_code(f"error: {error}")
     except OSError as error:
-        return _print_failure(f"error: {format_os_error(error)}")
+        return _print_error_for_exit_code(f"error: {format_os_error(error)}")
     except MemoryError as error:
         error.__traceback__ = None  # its frames retain the memory that is needed to print the line
-        return _print_failure(
+        return _print_error_for_exit_code(
             "error: out of memory: the input is too large for this machine, container or ulimit"
         )
     except Exception as error:  # a bug: Python would exit with 1, which means "no"
         if "GANGER_TRACEBACK" in os.environ:
             raise
         kind = type(error).__name__
-        return _print_failure(f"error: a bug in ganger: {kind}: {error} (GANGER_TRACEBACK=1 shows where)")
+        return _print_error_for_exit_code(
+            f"error: a bug in ganger: {kind}: {error} (GANGER_TRACEBACK=1 shows where)"
+        )
 
 
 def kubectl_plugin() -> None:
@@ -212,7 +210,6 @@ def kubectl_plugin() -> None:
 
 
 def main(program: str = "ganger") -> None:
-    """Run the command line of this process."""
     gc.set_threshold(_GC_THRESHOLD)
     # ganger uses no linear algebra. numpy would start a thread for it on each core, which waits in a loop.
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
@@ -240,8 +237,7 @@ def _escape_unencodable(error: UnicodeError) -> tuple[str, int]:
     return json.dumps(error.object[error.start : error.end])[1:-1], error.end
 
 
-def _usage_message(error: click.ClickException) -> str:
-    """The usage error in one line, with the command that prints the help."""
+def _usage_error_with_help_hint(error: click.ClickException) -> str:
     message = format_usage_error(error)
     context = error.ctx if isinstance(error, click.UsageError) else None
     if (
@@ -253,12 +249,12 @@ def _usage_message(error: click.ClickException) -> str:
     return message if context is None else f"{message} (see `{context.command_path} --help`)"
 
 
-def _print_failure(line: str) -> int:
-    print(replace_unsafe_characters(_join_lines(line.splitlines())), file=sys.stderr)
+def _print_error_for_exit_code(line: str) -> int:
+    print(replace_unsafe_characters(_join_into_one_line(line.splitlines())), file=sys.stderr)
     return EXIT_ERROR
 
 
-def _join_lines(lines: Iterable[str]) -> str:
+def _join_into_one_line(lines: Iterable[str]) -> str:
     return " ".join(line.strip() for line in lines if line.strip())
 
 

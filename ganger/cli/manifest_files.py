@@ -26,7 +26,7 @@ STANDARD_INPUT = "-"
 
 
 class PastedText(NamedTuple):
-    """Manifests that are in no file. Messages call them `name`."""
+    """Manifests given as a string instead of a file. Error messages call them `name`."""
 
     name: str
     text: str
@@ -63,7 +63,7 @@ class Manifests(Sequence[dict[str, Any]]):
         """File, document and line of the manifest that was read last; empty before the first."""
         return "" if self._reached is None else self._reached.location
 
-    def location_of_refused(self, refusal: Refused) -> str:
+    def refused_manifest_location(self, refusal: Refused) -> str:
         """Return the location of the only manifest that `refusal` names, else of the last one read."""
         named = [each for each in self.documents if _is_named_in_refusal(each.value, refusal)]
         return named[0].location if len(named) == 1 else self.last_read_location
@@ -145,7 +145,7 @@ def _expand_job_to_pods(document: Document) -> list[Document]:
 
 
 def read_job_kinds(paths: Sequence[str | PastedText]) -> "tuple[JobKind, ...]":
-    """The declarations in `paths`. Raises CannotDo if there is no such file, and BadRequest."""
+    """Read the JobKind declarations in `paths`. Raises CannotDo for a missing file, and BadRequest."""
     from ganger.domain.workloads.user_job_kinds import parse_job_kinds
 
     documents = (each for path in paths for each in _documents_in(path, recursive=False))
@@ -163,18 +163,16 @@ def read_configuration(path: str | PastedText) -> Manifests:
 
 
 @contextmanager
-def errors_with_location(manifests: Manifests) -> Iterator[None]:
-    """Turn a refusal into CannotDo, with the place of the refused manifest."""
+def add_location_to_errors(manifests: Manifests) -> Iterator[None]:
     try:
         yield
     except Refused as refusal:
         if not manifests.last_read_location:
             raise
-        raise CannotDo(f"{manifests.location_of_refused(refusal)}: {refusal}") from refusal
+        raise CannotDo(f"{manifests.refused_manifest_location(refusal)}: {refusal}") from refusal
 
 
-def _open_source(path: str | PastedText) -> tuple[Path | BinaryIO, str]:
-    """Return the path or stream to read, and its name for messages."""
+def _path_or_stream_and_name(path: str | PastedText) -> tuple[Path | BinaryIO, str]:
     if isinstance(path, PastedText):
         return BytesIO(path.text.encode()), path.name
     if path == STANDARD_INPUT:
@@ -185,7 +183,7 @@ def _open_source(path: str | PastedText) -> tuple[Path | BinaryIO, str]:
 
 
 def _documents_in(path: str | PastedText, *, recursive: bool) -> Iterator[Document]:
-    source, name = _open_source(path)
+    source, name = _path_or_stream_and_name(path)
     try:
         saved = read_saved_files(source, name, recursive=recursive)
     except BadArchive as error:
@@ -196,6 +194,8 @@ def _documents_in(path: str | PastedText, *, recursive: bool) -> Iterator[Docume
     for sentence in (*saved.notes, *saved.lacks):
         print_note(sentence)
     for file in saved.files:
-        for found in file.objects():
-            for value in found.manifests():
-                yield Document(value=value, source=file.name, index=found.part.index, line=found.part.line)
+        for saved_object in file.objects():
+            for value in saved_object.manifests():
+                yield Document(
+                    value=value, source=file.name, index=saved_object.part.index, line=saved_object.part.line
+                )

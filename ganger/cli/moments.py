@@ -58,16 +58,14 @@ class WindowEdgeParam(MomentParam):
 
 
 class RetentionParam(click.ParamType):
-    """The retention period of events, such as `30d`."""
-
     name = "AGE"
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> int:
         """Return `value` in microseconds."""
-        from ganger.history.times.moments import parse_span_us
+        from ganger.history.times.moments import parse_duration_us
 
         try:
-            return parse_span_us(value) or self.fail(f"{value!r} must be longer than 0", param, ctx)
+            return parse_duration_us(value) or self.fail(f"{value!r} must be longer than 0", param, ctx)
         except ValueError as error:
             self.fail(f"{value!r} {error}", param, ctx)
 
@@ -75,7 +73,7 @@ class RetentionParam(click.ParamType):
 def parse_moment_option(
     cluster: "Cluster", text: str | None, option: str = "--at", *, may_precede: bool = False
 ) -> "Moment | None":
-    """The moment in `text`; None if it is None. With `may_precede`, it can be before the log begins.
+    """Resolve `text` to a log position and time; None for None. `may_precede` allows times before the log.
 
     Raises Expired for a moment outside of the log, and a usage error for other texts.
     """

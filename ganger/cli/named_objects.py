@@ -22,80 +22,82 @@ def find_object(
 
     It can be in another namespace than `namespace`, unless `words` name one or it must be there `only`.
     """
-    from ganger.history.lookup.find import resolve_key
-    from ganger.history.lookup.made_by import find_made_by_workload
-    from ganger.history.lookup.named_like import find_by_partial_name
+    from ganger.history.lookup.find import key_with_namespace_fallback
+    from ganger.history.lookup.made_by import find_gangs_and_pods_of_job
+    from ganger.history.lookup.partial_names import find_by_partial_name
 
     parts = split_name(words)
     only |= parts.namespace is not None
     namespace, name = parts.namespace or namespace, parts.name.lower()
     state = cluster.state if position is None else cluster.state_at(position)
-    kind = None if parts.kind is None else _non_job_kind_named(parts.kind)
+    kind = None if parts.kind is None else _find_non_job_kind(parts.kind)
     if kind is not None:
         expected = kind.key_of(namespace, name)
-        key = expected if only else resolve_key(cluster, state, kind, name, namespace)
+        key = expected if only else key_with_namespace_fallback(cluster, state, kind, name, namespace)
         if key != expected:
             print_note(f"{name} is {kind.singular}/{key}")
         return kind, key
     if parts.kind is None:
-        return _pick_first_match(
+        return _note_and_return_first_match(
             cluster, state, name, find_by_partial_name(cluster, state, name, namespace, only=only)
         )
-    return _pick_first_match(
-        cluster, state, name, find_made_by_workload(cluster, state, parts.kind, name, namespace, only=only)
+    return _note_and_return_first_match(
+        cluster,
+        state,
+        name,
+        find_gangs_and_pods_of_job(cluster, state, parts.kind, name, namespace, only=only),
     )
 
 
 def find_job_or_object(
     cluster: "Cluster", words: tuple[str, ...], namespace: str, position: int | None, *, only: bool = False
 ) -> Ref | tuple[Kind, str]:
-    """Return the job that `words` name, or else an object as `find_gang` finds it."""
+    """Return the job that `words` name, or else an object as `find_object_or_its_gang` finds it."""
     from ganger.history.lookup.named_jobs import JobFinder
 
     parts = split_name(words)
-    if parts.kind is not None and _non_job_kind_named(parts.kind) is not None:
-        return find_gang(cluster, words, namespace, position, only=only)
+    if parts.kind is not None and _find_non_job_kind(parts.kind) is not None:
+        return find_object_or_its_gang(cluster, words, namespace, position, only=only)
     only |= parts.namespace is not None
     namespace, name = parts.namespace or namespace, parts.name.lower()
     state = cluster.state if position is None else cluster.state_at(position)
     finder = JobFinder(cluster, state, namespace, only=only)
-    found = finder.find_of_any_kind(name) if parts.kind is None else finder.find_of_kind(parts.kind, name)
-    if not isinstance(found, Ref):
-        return _pick_first_match(cluster, state, name, found)
-    if parts.kind is None or found.key != f"{namespace}/{name}":
-        print_note(f"{name} is {found.kind.lower()}/{found.key}")
+    match = finder.find_of_any_kind(name) if parts.kind is None else finder.find_of_kind(parts.kind, name)
+    if not isinstance(match, Ref):
+        return _note_and_return_first_match(cluster, state, name, match)
+    if parts.kind is None or match.key != f"{namespace}/{name}":
+        print_note(f"{name} is {match.kind.lower()}/{match.key}")
     if cluster.is_observed:
-        _note_lost_pods(cluster, state, found.name, found.namespace)
-    return found
+        _note_preempted_pods(cluster, state, match.name, match.namespace)
+    return match
 
 
-def parse_job_name(words: tuple[str, ...]) -> NameParts | None:
-    """The parts of `words` if they begin with a kind that can only be that of a job."""
+def split_name_if_job_kind(words: tuple[str, ...]) -> NameParts | None:
+    """Return the kind, namespace and name in `words` if the kind is that of a job; else None."""
     parts = split_name(words)
-    return parts if parts.kind is not None and _non_job_kind_named(parts.kind) is None else None
+    return parts if parts.kind is not None and _find_non_job_kind(parts.kind) is None else None
 
 
-def _pick_first_match(
-    cluster: "Cluster", state: "State", name: str, found: "Sequence[FoundObject]"
+def _note_and_return_first_match(
+    cluster: "Cluster", state: "State", name: str, matches: "Sequence[FoundObject]"
 ) -> tuple[Kind, str]:
-    """Return the first match for `name`, and print a note that names it."""
-    first, *others = found
+    first, *others = matches
     more = f", and {count_noun(len(others), 'other object')}" if others else ""
     verb = "has made" if first.asked else "is"
     print_note(f"{first.asked or name} {verb} {first.kind.singular}/{first.key}{more}")
     if cluster.is_observed and first.kind is POD and not first.key.endswith(f"/{name}"):
-        _note_lost_pods(cluster, state, name, first.key.partition("/")[0])
+        _note_preempted_pods(cluster, state, name, first.key.partition("/")[0])
     return first.kind, first.key
 
 
-def _note_lost_pods(cluster: "Cluster", state: "State", job: str, namespace: str) -> None:
-    from ganger.history.observed_preemptions import deleted_pods_preemption
+def _note_preempted_pods(cluster: "Cluster", state: "State", job: str, namespace: str) -> None:
+    from ganger.history.observed_preemptions import last_preemption_of_deleted_pods
 
-    if (lost := deleted_pods_preemption(cluster, state, job, namespace)) is not None:
+    if (lost := last_preemption_of_deleted_pods(cluster, state, job, namespace)) is not None:
         print_note(f"of its deleted Pods, {Audience().render(lost.phrase)}")
 
 
-def find_gang(
+def find_object_or_its_gang(
     cluster: "Cluster", words: tuple[str, ...], namespace: str, position: int | None, *, only: bool = False
 ) -> tuple[Kind, str]:
     """Like `find_object`, but resolve a Kubernetes 1.35 Workload to its first gang, waiting ones first."""
@@ -123,7 +125,7 @@ def require_existing(cluster: "Cluster", targets: Iterable[NamedObject]) -> list
     return found
 
 
-def _non_job_kind_named(name: str) -> Kind | None:
+def _find_non_job_kind(name: str) -> Kind | None:
     """The kind that `name` means, None for a workload. As kubectl prints them, gangs of other systems have
     names such as `podgroup.scheduling.volcano.sh`."""
     if "." not in name:

@@ -36,7 +36,7 @@ _SMALL_FILE_BYTES = 1 << 20
 
 
 @contextmanager
-def open_observed(
+def open_saved_or_running_cluster(
     observed: ObservedCluster, declarations: Sequence[JobKind] | None = None
 ) -> Iterator[Cluster]:
     """Open the saved or running cluster that `observed` names, and print notes on what was read."""
@@ -55,7 +55,6 @@ def open_observed(
 
 
 def _rereadable_paths(observed: ObservedCluster, opened: ExitStack) -> list[tuple[Path, Path]]:
-    """Return each file with a path at which its content can be read several times."""
     return [(file, opened.enter_context(rereadable_path(file, folders=True))) for file in observed.files]
 
 
@@ -88,7 +87,7 @@ def _cluster_from_sources(
     ):
         tally, clock = ReadTally(on_count=bar, declarations=declarations), VirtualClock(0)
         sources = open_sources(observed, paths, opened, tally)
-        is_log = has_log_source(sources)
+        is_log = has_source_with_history(sources)
         cluster = opened.enter_context(_temporary_cluster(clock, in_memory=not is_log))
         if is_log:
             gc.enable()  # a log can have any length
@@ -124,7 +123,7 @@ def _gc_disabled() -> Iterator[None]:
 
 
 @contextmanager
-def open_comparison(
+def open_cluster_for_diff(
     first: ObservedCluster, second: ObservedCluster, declarations: Sequence[JobKind]
 ) -> Iterator[tuple[Cluster, LogMoment, LogMoment]]:
     """Yield a cluster whose log goes from `first` to `second`, and the moments of both.
@@ -135,7 +134,7 @@ def open_comparison(
     with _temporary_cluster(clock) as cluster, ExitStack() as files:
         tallies = ReadTally(declarations=declarations), ReadTally(declarations=declarations)
         sources = [
-            _open_list_sources(observed, files, tally)
+            _open_snapshot_sources(observed, files, tally)
             for observed, tally in zip((first, second), tallies, strict=True)
         ]
         compared = diff_object_lists(*sources)
@@ -171,11 +170,11 @@ def _temporary_store(opened: ExitStack) -> "Store":
     return opened.enter_context(closing(open_store(str(path), create=True, durable=False)))
 
 
-def _open_list_sources(
+def _open_snapshot_sources(
     observed: ObservedCluster, opened: ExitStack, tally: ReadTally
 ) -> list[ObservationSource]:
     sources = open_sources(observed, _rereadable_paths(observed, opened), opened, tally)
-    if has_log_source(sources):
+    if has_source_with_history(sources):
         name = display_name_of(observed.files[0])
         raise CannotDo(f"{name} is a log: use `ganger log import`, then compare two of its points in time")
     return sources
@@ -186,15 +185,15 @@ def open_sources(
 ) -> list[ObservationSource]:
     """Open the files or the API server of `observed`. They are closed with `opened`."""
     if not observed.files:
-        from ganger.sources.api_server.opening import open_cluster
+        from ganger.sources.api_server.opening import open_live_cluster_source
 
-        running = open_cluster(
+        running = open_live_cluster_source(
             observed.context,
             observed.kubeconfig,
             namespace=observed.namespace,
             overrides=observed.overrides,
             tally=tally,
-            asked=observed.kind,
+            kind_word=observed.kind,
         )
         return [opened.enter_context(running)]
     namespace = observed.namespace or DEFAULT_NAMESPACE
@@ -204,8 +203,7 @@ def open_sources(
     ]
 
 
-def has_log_source(sources: Sequence[ObservationSource]) -> bool:
-    """Return True if a source has changes over time, not only the cluster at one moment."""
+def has_source_with_history(sources: Sequence[ObservationSource]) -> bool:
     return any(source.kind not in SNAPSHOT_SOURCES for source in sources)
 
 
@@ -236,7 +234,7 @@ def print_read_summary(
 
 
 def missing_data_notes(cluster: Cluster) -> list[str]:
-    """Return sentences about what the sources of an observed cluster leave out."""
+    """Return sentences on the data that could not be read of a cluster, such as its Nodes."""
     state = cluster.state
     missing = [] if state.observed is None else list(state.observed.lacks)
     if not missing and not state.node_records:

@@ -20,11 +20,11 @@ from ganger.worker.folded_log import save_missing_snapshots
 
 @contextmanager
 def open_stored_cluster(settings: Settings, *, writable: bool = False) -> Iterator[Cluster]:
-    """A cluster of the store that has events. The store is not changed unless it is `writable`.
+    """Open an existing cluster of the store, read-only unless `writable`.
 
     Raises StoreMissing, and CannotDo if it has no events.
     """
-    with opened_store(settings, create=False, writable=writable) as store:
+    with open_configured_store(settings, create=False, writable=writable) as store:
         cluster = Cluster.open(store, settings.cluster, clock=SystemClock())
         if cluster.state.position == 0:
             raise _no_such_cluster_error(store, settings.cluster)
@@ -37,7 +37,7 @@ def open_stored_cluster(settings: Settings, *, writable: bool = False) -> Iterat
 @contextmanager
 def open_log(settings: Settings, *, writable: bool = False) -> Iterator[EventLog]:
     """The log of a cluster that has events, without its State. Raises as `open_stored_cluster`."""
-    with opened_store(settings, create=False, writable=writable) as store:
+    with open_configured_store(settings, create=False, writable=writable) as store:
         log = EventLog(store, settings.cluster)
         if log.head().position == 0:
             raise _no_such_cluster_error(store, settings.cluster)
@@ -48,11 +48,11 @@ def open_log(settings: Settings, *, writable: bool = False) -> Iterator[EventLog
 def open_for_writing(
     settings: Settings, *, clock: Clock | None = None, verify: bool = False, durable: bool = True
 ) -> Iterator[Cluster]:
-    """A cluster, which may be new. With `verify` its hash chain is checked first (CorruptLog).
+    """Open or create the store's cluster. With `verify`, check its hash chain first (CorruptLog).
 
     If it is not `durable`, the last events may be lost when the machine fails.
     """
-    with opened_store(settings, create=True, durable=durable) as store:
+    with open_configured_store(settings, create=True, durable=durable) as store:
         cluster = Cluster.open(store, settings.cluster, clock=clock or SystemClock(), verify=verify)
         _validate_new_cluster_name(cluster, settings)
         yield cluster
@@ -79,10 +79,10 @@ def open_for_dry_run(settings: Settings) -> Iterator[Cluster]:
 
 
 @contextmanager
-def opened_store(
+def open_configured_store(
     settings: Settings, *, create: bool, writable: bool = False, durable: bool = True
 ) -> Iterator[Store]:
-    """The store; with `create` a new one if it does not exist. Without `create` or `writable`, read-only.
+    """Open the store; `create` makes a missing one. Read-only without `create` or `writable`.
 
     Raises StoreError, and CannotDo if the question is about an observed cluster.
     """
@@ -96,14 +96,14 @@ def opened_store(
 
 
 def may_write_caches(settings: Settings) -> bool:
-    """Whether a question may open the store for writing. It must not upgrade tables that others still use."""
+    """Whether a read command may open the store to write caches, without upgrading its tables."""
     try:
         return settings.observed is None and is_current_and_writable(settings.store)
     except StoreError:  # opening it for reading reports the error
         return False
 
 
-def save_snapshots(store: Store, names: Iterable[str]) -> None:
+def save_snapshots_or_warn(store: Store, names: Iterable[str]) -> None:
     """Save the snapshots that these clusters lack. They are a cache, so a failure is only a note."""
     for name in names:
         try:
@@ -149,6 +149,6 @@ def create_cluster_atomically(settings: Settings, clock: "Clock") -> "Iterator[C
                 yield cluster
                 export_log(cluster.log, archive)
         archive.seek(0)
-        with opened_store(settings, create=True) as store:
+        with open_configured_store(settings, create=True) as store:
             import_log(store, settings.cluster, archive)
-            save_snapshots(store, [settings.cluster])
+            save_snapshots_or_warn(store, [settings.cluster])

@@ -32,7 +32,6 @@ class KindParam(click.ParamType):
     def shell_complete(
         self, ctx: click.Context, param: click.Parameter, incomplete: str
     ) -> list[CompletionItem]:
-        """The kinds that begin with `incomplete`."""
         return [
             CompletionItem(kind.singular) for kind in KINDS if kind.singular.startswith(incomplete.lower())
         ]
@@ -46,7 +45,6 @@ class MomentOrFileParam(MomentParam):
     def convert(  # type: ignore[override]
         self, value: str | Path, param: click.Parameter | None, ctx: click.Context | None
     ) -> str | Path:
-        """Return `value` as a path if there is such a file, else as a moment."""
         path = Path(value)
         if path == STDIO_PATH or path.exists():
             return path
@@ -70,8 +68,6 @@ class SelectorParam(click.ParamType):
 
 
 class SecondsParam(click.ParamType):
-    """A number of seconds, with or without an `s`."""
-
     name = "SECONDS"
 
     def convert(self, value: str | float, param: click.Parameter | None, ctx: click.Context | None) -> float:
@@ -84,8 +80,6 @@ class SecondsParam(click.ParamType):
 
 
 class HostNameParam(click.ParamType):
-    """The name of a host, without a scheme or a port."""
-
     name = "NAME"
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
@@ -153,7 +147,7 @@ kubeconfig_option: Decorator = click.option(
 )
 
 
-def _load_kinds_option(context: click.Context, _: click.Parameter, paths: tuple[str, ...]) -> None:
+def _load_job_kinds_into_settings(context: click.Context, _: click.Parameter, paths: tuple[str, ...]) -> None:
     paths = tuple(filter(None, paths))  # as in PATH, the variable can have an empty entry
     if paths and not context.resilient_parsing:
         from ganger.cli.manifest_files import read_job_kinds
@@ -169,12 +163,12 @@ kinds_option: Decorator = click.option(
     envvar="GANGER_KINDS",
     show_envvar=True,
     expose_value=False,
-    callback=_load_kinds_option,
+    callback=_load_job_kinds_into_settings,
     help="Read the kinds of job that the JobKinds in this file declare. Can be repeated.",
 )
 
 
-def observed_options(*names: str, files: str = "--from") -> Decorator:
+def cluster_source_options(*names: str, files: str = "--from") -> Decorator:
     """Add the options that read a saved or running cluster: `names`, `files`, `--context` and so on."""
 
     def decorate(command: Command) -> Command:
@@ -217,7 +211,6 @@ def observed_options(*names: str, files: str = "--from") -> Decorator:
 
 
 def _reject_file_arguments(words: Iterable[str], option: str) -> None:
-    """Raise a usage error if one of `words`, which name objects, is a file."""
     for word in words:
         if Path(word).suffix and Path(word).is_file():
             text = f"for a file, use {option} {word}"
@@ -225,7 +218,7 @@ def _reject_file_arguments(words: Iterable[str], option: str) -> None:
 
 
 def _set_observed_cluster(cluster: ObservedCluster, server: object) -> None:
-    """Have this command read `cluster` instead of the store."""
+    """Make the current command read `cluster` instead of the store. Reject conflicting options."""
     context = click.get_current_context()
     if server is not None:
         raise click.UsageError("give either --server or a cluster to read, not both", context)
@@ -243,20 +236,18 @@ def _set_observed_namespace(namespace: str) -> None:
 
 
 def _with_context_namespace(options: dict[str, Any]) -> dict[str, Any]:
-    """`options`, with the namespace of the kubeconfig's context if a running cluster is asked and `-n` is not
-    given, as for kubectl."""
+    """Return `options` with the kubeconfig context's namespace, for a running cluster without `-n`."""
     cluster = _settings_of(click.get_current_context()).observed
     is_running = cluster is not None and not cluster.files and options.get("server") is None
     if cluster is None or not is_running or "namespace" not in options or is_option_given("namespace"):
         return options
-    from ganger.sources.api_server.opening import find_access
+    from ganger.sources.api_server.opening import resolve_cluster_access
 
-    access = find_access(cluster.context, cluster.kubeconfig, overrides=cluster.overrides)
+    access = resolve_cluster_access(cluster.context, cluster.kubeconfig, overrides=cluster.overrides)
     return {**options, "namespace": access.namespace}
 
 
 def is_option_given(option: str) -> bool:
-    """Whether the user has given this option of the current command."""
     source = click.get_current_context().get_parameter_source(option)
     return source not in (None, ParameterSource.DEFAULT)
 
@@ -282,5 +273,4 @@ dry_run_option: Decorator = click.option(
 
 
 def output_option(*formats: str) -> Decorator:
-    """Return the option `-o`, which takes one of `formats` and defaults to None."""
     return click.option("-o", "--output", type=click.Choice(formats), help="Output format.")

@@ -25,7 +25,7 @@ def read_scheduler_config(path: str) -> "SchedulerConfigured":
     from ganger.domain.admission.configuration.read import read_configuration
 
     documents = manifest_files.read_configuration(path)
-    with manifest_files.errors_with_location(documents):
+    with manifest_files.add_location_to_errors(documents):
         read = read_configuration(documents[0])
     for note in read.notes:
         warn(note)

@@ -31,8 +31,6 @@ _M_ARENA_MAX: Final = -8
 
 
 class RecorderOrScheduler(Protocol):
-    """A recorder, or a scheduler, which also records."""
-
     progress: RecorderProgress
 
     def run(self) -> None: ...
@@ -41,7 +39,7 @@ class RecorderOrScheduler(Protocol):
 
 
 @runtime_checkable
-class _HasSchedulerFigures(Protocol):
+class _HasSchedulerMetrics(Protocol):
     figures: SchedulerMetrics
 
 
@@ -57,7 +55,7 @@ def run_recorder_thread(
         if reports:
             tasks.append(threads.submit(_print_progress_loop, recorder.progress, done))
         for task in tasks:
-            task.add_done_callback(lambda _: ending.end())
+            task.add_done_callback(lambda _: ending.request())
         try:
             yield
         finally:
@@ -83,7 +81,7 @@ def serve_metrics(
     app = metrics_app(
         cluster.log.stream,
         follower.progress,
-        scheduler=_scheduler_figures(follower),
+        scheduler=_scheduler_metrics_or_none(follower),
         jobs=JobMetrics([cluster]),
         names_namespaces=names_namespaces,
     )
@@ -93,7 +91,7 @@ def serve_metrics(
 
 
 @contextmanager
-def prepare_server(
+def open_server_runner(
     settings: Settings, options: ServerOptions
 ) -> Iterator[Callable[[RecorderOrScheduler], int]]:
     """Yield a function that runs the server. Invalid `options` fail before anything is recorded."""
@@ -106,12 +104,12 @@ def prepare_server(
             endpoint,
             worker=False,
             recorder=follower.progress,
-            scheduler=_scheduler_figures(follower),
+            scheduler=_scheduler_metrics_or_none(follower),
         )
 
 
 def serve_until_shutdown(ending: Shutdown, serve: Callable[[], object]) -> None:
-    """Call `serve`, which runs until a signal comes, and send it one at the `ending`."""
+    """Call `serve`, and stop it with SIGTERM when a shutdown is requested."""
     served = Event()
 
     def stop_server() -> None:
@@ -126,11 +124,11 @@ def serve_until_shutdown(ending: Shutdown, serve: Callable[[], object]) -> None:
             serve()
         finally:
             served.set()
-            ending.end()
+            ending.request()
 
 
-def _scheduler_figures(follower: RecorderOrScheduler) -> SchedulerMetrics | None:
-    return follower.figures if isinstance(follower, _HasSchedulerFigures) else None
+def _scheduler_metrics_or_none(follower: RecorderOrScheduler) -> SchedulerMetrics | None:
+    return follower.figures if isinstance(follower, _HasSchedulerMetrics) else None
 
 
 def _print_progress_loop(progress: RecorderProgress, done: Event) -> None:

@@ -37,12 +37,12 @@ class Codebook:
         except FileNotFoundError:
             return cls.empty(path)
         try:
-            found = msgspec.json.decode(content, type=_CodebookFile)
+            decoded = msgspec.json.decode(content, type=_CodebookFile)
         except msgspec.DecodeError as error:
             raise CannotDo(f"{path} is not a file of pseudonyms: {error}") from error
-        if (found.format, found.version) != (FORMAT, 1):
-            raise CannotDo(f"{path} is not a file of pseudonyms: its format is {found.format!r}")
-        return cls(path, found.codes)
+        if (decoded.format, decoded.version) != (FORMAT, 1):
+            raise CannotDo(f"{path} is not a file of pseudonyms: its format is {decoded.format!r}")
+        return cls(path, decoded.codes)
 
     def save(self, codes: Mapping[str, str]) -> None:
         """Save these pseudonyms; only the owner can read the file."""

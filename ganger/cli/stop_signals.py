@@ -12,12 +12,11 @@ import click
 
 EXIT_CODE_BY_SIGNAL: Final = {signal.SIGTERM: 0, signal.SIGINT: 130}
 SIGNAL_POLL_S: Final = 0.2
-"""Any thread can get a signal, as often happens after SIGSTOP. That does not wake the main thread, in which
-alone Python runs handlers. So the main thread never waits for longer than this."""
+"""The main thread's longest sleep: only it runs handlers, and another thread's signal does not wake it."""
 
 
 class Shutdown:
-    """A context in which `wait` returns after a signal, or when another thread calls `end`.
+    """A context in which `wait` returns after a signal, or when another thread calls `request`.
 
     A signal handler can interrupt any code. If it raised an error, a lock might never be released. So it only
     stores the signal, for `wait`. Before `working` is set, there are no threads to stop, and a signal ends
@@ -29,24 +28,23 @@ class Shutdown:
         self._ends: SimpleQueue[Exception | int | None] = SimpleQueue()  # a handler may use no other queue
         self._number: int | None = None
 
-    def end(self, error: Exception | None = None) -> None:
-        """End the work, because it is done or because of `error`."""
+    def request(self, error: Exception | None = None) -> None:
+        """Request the shutdown; `wait` then returns, or raises `error`."""
         self._ends.put(error)
 
     def is_requested(self) -> bool:
-        """Whether `wait` would return at once."""
         return not self._ends.empty()
 
     def wait(self) -> None:
         """Wait for the end of the work. Raises the error that ended it, and Exit after a signal."""
-        end = self._wait_for_cause()
+        end = self._wait_for_signal_or_request()
         if isinstance(end, Exception):
             raise end
         if end is not None:
             raise click.exceptions.Exit(EXIT_CODE_BY_SIGNAL[signal.Signals(end)])
 
     def __enter__(self) -> Self:
-        self._before = {each: signal.signal(each, self._on_signal) for each in EXIT_CODE_BY_SIGNAL}
+        self._before = {each: signal.signal(each, self._queue_signal_or_exit) for each in EXIT_CODE_BY_SIGNAL}
         return self
 
     def __exit__(
@@ -55,12 +53,12 @@ class Shutdown:
         for each, handler in self._before.items():  # a second signal changes nothing
             signal.signal(each, handler if self._number is None else signal.SIG_IGN)
 
-    def _wait_for_cause(self) -> Exception | int | None:
+    def _wait_for_signal_or_request(self) -> Exception | int | None:
         while True:
             with suppress(Empty):
                 return self._ends.get(timeout=SIGNAL_POLL_S)
 
-    def _on_signal(self, number: int, frame: FrameType | None) -> None:
+    def _queue_signal_or_exit(self, number: int, frame: FrameType | None) -> None:
         if not self.working:
             os._exit(EXIT_CODE_BY_SIGNAL[signal.Signals(number)])
         self._number = number

@@ -19,12 +19,11 @@ class NamedObject(NamedTuple):
 
     @property
     def key(self) -> str:
-        """The key of the object in the State."""
         return self.kind.key_of(self.namespace, self.name)
 
 
 class NameQuery(NamedTuple):
-    """The `words` for a job or an object. It is looked for in `namespace` first, or there `only`."""
+    """A job's or object's name as typed. It is searched in `namespace` first, or there `only`."""
 
     words: tuple[str, ...]
     namespace: str
@@ -32,7 +31,7 @@ class NameQuery(NamedTuple):
 
 
 class PeriodQuery(NamedTuple):
-    """Two moments as the user wrote them; None is no limit. A `uid` limits a history to one object's life."""
+    """A time range as the user typed it; None is no limit. `uid` selects one object of a reused name."""
 
     since: str | None = None
     until: str | None = None
@@ -58,7 +57,6 @@ def split_name(words: tuple[str, ...]) -> NameParts:
 
 
 def is_single_name(words: tuple[str, ...]) -> bool:
-    """Whether `words` have the form of one name, with or without a kind."""
     if "/" in words[0]:
         return len(words) == 1
     return "," not in words[0] and len(words) == 1 + (len(words) == 2 or find_kind(words[0]) is not None)
@@ -108,20 +106,19 @@ def parse_targets(
 
 
 def _parse_namespaced_name(kind: Kind, namespace: str, text: str) -> NamedObject:
-    """Parse `NAME` or `NAMESPACE/NAME`."""
-    given, slash, name = text.rpartition("/")
+    prefix, slash, name = text.rpartition("/")
     if not slash:
         return NamedObject(kind, namespace, name)
-    if not given or not name or "/" in given or not kind.namespaced:
+    if not prefix or not name or "/" in prefix or not kind.namespaced:
         raise _usage_error(f"'{kind.singular}/{text}' is not of the form KIND/NAME or KIND/NAMESPACE/NAME")
-    return NamedObject(kind, given, name)
+    return NamedObject(kind, prefix, name)
 
 
 def _usage_error(text: str) -> click.UsageError:
     return click.UsageError(text, click.get_current_context(silent=True))
 
 
-def narrow_source_to_target(
+def with_target_kind_and_namespace(
     words: tuple[str, ...], observed: ObservedCluster
 ) -> tuple[tuple[str, ...], ObservedCluster]:
     """Return `words` with their kind's full name, and `observed` set to read that kind and namespace."""
@@ -137,9 +134,13 @@ def _expand_short_kind(words: tuple[str, ...], observed: ObservedCluster) -> tup
     kind = split_name(words).kind
     if kind is None or observed.files:
         return words
-    from ganger.sources.api_server.opening import expand_kind_name, find_access, needs_kind_discovery
+    from ganger.sources.api_server.opening import (
+        expand_kind_name,
+        needs_kind_discovery,
+        resolve_cluster_access,
+    )
 
     if not needs_kind_discovery(kind):
         return words
-    access = find_access(observed.context, observed.kubeconfig, overrides=observed.overrides)
+    access = resolve_cluster_access(observed.context, observed.kubeconfig, overrides=observed.overrides)
     return (expand_kind_name(access, kind) + words[0].removeprefix(kind), *words[1:])

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from ganger.cli.console import collect_notes, print_note
 from ganger.cli.errors import CannotDo
 from ganger.cli.settings import Settings
-from ganger.cli.source.choose import open_questions
+from ganger.cli.source.backends import open_question_backend
 from ganger.cli.targets import NameQuery
 from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.errors import GangerError
@@ -21,7 +21,7 @@ from ganger.why.answer.explanation import Explanation
 
 POLL_INTERVAL_S: Final = 1.0
 MIN_STUCK_S: Final = 10.0
-"""A cause must last so long to end the wait: a new job lacks its Pods for a moment."""
+"""Seconds that a job must be stuck to end the wait, since a new job lacks its Pods for a moment."""
 ANSWER_TIMEOUT_S: Final = 15.0
 _POLL_DELAY_FACTOR: Final = 4
 """Each question to an API server lists the cluster. So the pause grows with the time that this takes."""
@@ -33,8 +33,8 @@ class _Answer(NamedTuple):
 
 
 @dataclass(frozen=True)
-class RepeatedQuestion:
-    """`why` about `target`, with the options of the command."""
+class WhyPoller:
+    """Runs `ganger why` about `target` again and again, with the options of the command."""
 
     settings: Settings
     server: str | None
@@ -44,16 +44,16 @@ class RepeatedQuestion:
 
     def ask(self, known: Hashable) -> _Answer:
         """Run `why` once. Search for remedies only if the cause is not the `known` one."""
-        with collect_notes() as notes, open_questions(self.settings, self.server) as questions:
+        with collect_notes() as notes, open_question_backend(self.settings, self.server) as questions:
             explanation, _ = questions.why(self.target, at=None, level=min(self.level, 1), deadline=0.0)
-            if self.level and _cause_fingerprint(explanation) != known:
+            if self.level and _cause_comparison_key(explanation) != known:
                 explanation, _ = questions.why(self.target, at=None, level=self.level, deadline=self.deadline)
         gc.unfreeze()  # reading a large cluster freezes it, and it is garbage now
         return _Answer(explanation, notes)
 
 
-def wait_for_start(question: RepeatedQuestion, timeout_s: float, show: Callable[[Explanation], None]) -> int:
-    """`show` the answer whenever its cause changes; return the exit code.
+def wait_for_start(question: WhyPoller, timeout_s: float, show: Callable[[Explanation], None]) -> int:
+    """Poll until the job starts, is stuck or times out; `show` each new cause. Return the exit code.
 
     Raises as `why` for the first question, and CannotDo if later ones stay without an answer.
     """
@@ -63,11 +63,11 @@ def wait_for_start(question: RepeatedQuestion, timeout_s: float, show: Callable[
     answer = question.ask(last_cause)
     while True:
         answered, now = answer.told, time.monotonic()
-        if _cause_fingerprint(answered) != last_cause:
+        if _cause_comparison_key(answered) != last_cause:
             for each in answer.notes:
                 print_note(each)
             show(answered)
-            last_cause, since = _cause_fingerprint(answered), now
+            last_cause, since = _cause_comparison_key(answered), now
         if answered.started:
             return 0
         if answered.verdict is VerdictKind.PRESENT or answered.object.kind == "Node":
@@ -87,7 +87,7 @@ def wait_for_start(question: RepeatedQuestion, timeout_s: float, show: Callable[
         )
 
 
-def _cause_fingerprint(answer: Explanation) -> Hashable:
+def _cause_comparison_key(answer: Explanation) -> Hashable:
     """Return a key that changes only with the cause. It omits texts, which have ages and attempt counts."""
     headline = [(each.code, each.status, each.summary) for each in answer.findings[:1]]
     return answer.started, answer.outlook, bool(answer.not_watched), *headline
@@ -99,7 +99,7 @@ def _is_waiting_useless(answer: Explanation) -> bool:
 
 
 def _ask_with_retries(
-    question: RepeatedQuestion, last_cause: Hashable, end: float, *, spare_s: float
+    question: WhyPoller, last_cause: Hashable, end: float, *, spare_s: float
 ) -> tuple[float, _Answer]:
     """Return when the question was sent, and its answer, which may come `spare_s` after the time limit."""
     last, has_warned = min(time.monotonic() + ANSWER_TIMEOUT_S, end), False
@@ -117,7 +117,7 @@ def _ask_with_retries(
         time.sleep(POLL_INTERVAL_S)
 
 
-def _ask_in_background(question: RepeatedQuestion, last_cause: Hashable) -> Future[_Answer]:
+def _ask_in_background(question: WhyPoller, last_cause: Hashable) -> Future[_Answer]:
     """Ask in a daemon thread, so that a connection that hangs cannot delay the exit."""
     answer: Future[_Answer] = Future()
 

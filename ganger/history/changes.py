@@ -18,9 +18,9 @@ from ganger.worker.object_views import (
     Visible,
     as_api_object,
     pdb_statuses_of,
-    record_at,
     stored_manifest_of,
     visible_record_of,
+    with_time_based_condition,
 )
 
 POD = "Pod"
@@ -47,8 +47,6 @@ class CapturedObject:
 
 @dataclass(frozen=True)
 class RecordChange:
-    """A change of an object in the State."""
-
     kind: str
     key: str
     position: int
@@ -56,7 +54,6 @@ class RecordChange:
     after: CapturedObject | None
 
     def existing_versions(self) -> Iterator[CapturedObject]:
-        """The object before and after the change, where it exists."""
         yield from (side for side in (self.before, self.after) if side is not None)
 
 
@@ -72,7 +69,6 @@ class ChangeReader:
 
     @property
     def position(self) -> int:
-        """The position of the last event that was read."""
         return self._state.position
 
     def read(self, most: int) -> list[ObjectVersions]:
@@ -80,7 +76,9 @@ class ChangeReader:
         steps = [
             step
             for each in self._cluster.log.read(self.position, self.position + most)
-            for step in fold_and_compare(self._state, EVENT_READER.decode_event(each.type, each.line))
+            for step in apply_event_and_list_changes(
+                self._state, EVENT_READER.decode_event(each.type, each.line)
+            )
         ]
         manifests = self._cluster.manifests_at(
             {
@@ -93,20 +91,20 @@ class ChangeReader:
         return [_to_object_versions(step, manifests) for step in steps]
 
 
-def fold_and_compare(state: State, event: ev.Event) -> list[RecordChange]:
-    """Fold `event` into `state`; return the changed objects, with their records from before.
+def apply_event_and_list_changes(state: State, event: ev.Event) -> list[RecordChange]:
+    """Apply `event` to `state`, and return the changed objects as they were before and after.
 
     Changes without an event about the object do not count: the computed status of a PodDisruptionBudget, and
     conditions that change with time.
     """
     concerned = [
-        (kind, key, _capture_object(state, kind, key, event.at))
+        (kind, key, _copy_object_record(state, kind, key, event.at))
         for kind, key in objects_affected_by(state, event)
     ]
     fold(state, (event,))
     steps = []
     for kind, key, before in concerned:
-        after = _capture_object(state, kind, key, event.at)
+        after = _copy_object_record(state, kind, key, event.at)
         if _has_visible_change(before, after, event.position):
             steps.append(RecordChange(kind, key, event.position, before, after))
     return steps
@@ -116,7 +114,7 @@ def objects_affected_by(state: State, event: ev.Event) -> list[tuple[str, str]]:
     """Kind and key of all objects that `event` may change in `state`, without duplicates."""
     match event.payload:
         case ev.GroupAttempted() as attempt:
-            affected = [_split_subject(group.group) for group in attempt.groups]
+            affected = [_split_kind_and_key(group.group) for group in attempt.groups]
             affected += [(POD, pod) for pods, _, _ in pod_condition_messages(attempt) for pod in pods]
         case ev.PodEvicted(pod=pod, group=group):
             above = () if group is None else state.chain_to_root(group).groups
@@ -130,11 +128,11 @@ def objects_affected_by(state: State, event: ev.Event) -> list[tuple[str, str]]:
         ):
             affected = [(POD, pod)]
         case ev.ClaimReserved(consumer=consumer):
-            affected = list(map(_split_subject, (*ev.subjects_of_event(event.payload), consumer)))
+            affected = list(map(_split_kind_and_key, (*ev.subjects_of_event(event.payload), consumer)))
         case ev.VolumeChosen() | ev.DevicesAllocated() | ev.DevicesDeallocated():
-            affected = list(map(_split_subject, ev.subjects_of_event(event.payload)))
+            affected = list(map(_split_kind_and_key, ev.subjects_of_event(event.payload)))
         case ev.VerdictObserved(subject=subject):
-            affected = [_split_subject(subject)]
+            affected = [_split_kind_and_key(subject)]
         case other if isinstance(
             other, ev.SchedulerConfigured | ev.NodesHeld | ev.Setback | ev.ObservedPayload
         ):
@@ -144,12 +142,12 @@ def objects_affected_by(state: State, event: ev.Event) -> list[tuple[str, str]]:
             affected = [(kind, fact.key)]
             if kind in (POD_GROUP, COMPOSITE):
                 affected += [
-                    (POD, pod) for pod in _pods_reporting_incomplete(state, kind, fact.key, event.at)
+                    (POD, pod) for pod in _pods_of_incomplete_group_tree(state, kind, fact.key, event.at)
                 ]
     return list(dict.fromkeys(affected))
 
 
-def _pods_reporting_incomplete(state: State, kind: str, key: str, at: int) -> Iterator[str]:
+def _pods_of_incomplete_group_tree(state: State, kind: str, key: str, at: int) -> Iterator[str]:
     """The Pods below a group that have reported that their tree is incomplete."""
     for leaf in state.leaf_group_keys(kind, key):
         entity = state.queue.entities.get(state.forest.root_entity_name(leaf))
@@ -157,12 +155,12 @@ def _pods_reporting_incomplete(state: State, kind: str, key: str, at: int) -> It
             yield from state.members_of(leaf).pending
 
 
-def _capture_object(state: State, kind: str, key: str, now: int) -> CapturedObject | None:
+def _copy_object_record(state: State, kind: str, key: str, now: int) -> CapturedObject | None:
     record = visible_record_of(state, kind, key)
     if record is None:
         return None
     count = pdb_statuses_of(state, kind, (key,)).get(key)
-    return CapturedObject(copy.copy(record_at(state, record, now)), count)
+    return CapturedObject(copy.copy(with_time_based_condition(state, record, now)), count)
 
 
 def _has_visible_change(before: CapturedObject | None, after: CapturedObject | None, position: int) -> bool:
@@ -170,7 +168,7 @@ def _has_visible_change(before: CapturedObject | None, after: CapturedObject | N
     return before is not None if after is None else after.record.revision == position
 
 
-def _split_subject(subject: str) -> tuple[str, str]:
+def _split_kind_and_key(subject: str) -> tuple[str, str]:
     kind, _, key = subject.partition("/")
     return kind, key
 

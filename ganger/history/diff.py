@@ -5,7 +5,7 @@ from ganger.history.times.moments import Moment
 from ganger.worker.cluster import Cluster
 
 
-def compare_moments(cluster: Cluster, since: Moment, until: Moment | None = None) -> StateDifference:
+def diff_cluster_between(cluster: Cluster, since: Moment, until: Moment | None = None) -> StateDifference:
     """The differences between `since` and `until` (None: now). Raises Expired for the future."""
     before = cluster.state_at(since.position)
     if until is not None:

@@ -11,20 +11,20 @@ from ganger.domain.errors import NotFound
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import NotWatched
-from ganger.record.logged_gaps import LoggedGap, gaps_by_kind
+from ganger.record.logged_gaps import LoggedGap, read_gaps_split_by_kind
 from ganger.store.log import EventLog
 
 OVERDUE_US: Final = 30 * SECOND
-"""A recorder that has not committed for so long has missed three heartbeats."""
+"""The time without a commit after which a recorder counts as down: three heartbeats."""
 
 MAX_GAP_NOTES: Final = 3
 
 
 def gaps_between(log: EventLog, since: int, until: int | None) -> list[LoggedGap]:
-    """The gaps that overlap a time in microseconds, in the order of the log. `until` None: up to now."""
+    """Return the periods between two times (µs) in which no recorder watched. `until` None: up to now."""
     overlapping = (
         each
-        for each in gaps_by_kind(log)
+        for each in read_gaps_split_by_kind(log)
         if _gap_ends_after(each.gap, since) and (until is None or each.gap.since <= until)
     )
     return sorted(_merge_overlapping_gaps(overlapping), key=lambda each: each.first.position)
@@ -40,7 +40,7 @@ def gap_notes(log: EventLog, since: int, until: int) -> list[str]:
 
 
 def describe_gaps_at(log: EventLog, at: int) -> tuple[str, ...]:
-    """A sentence for each gap that a moment is in, also for one that a killed recorder could not write."""
+    """Return a sentence for each recording gap at the time `at`, also that of a killed recorder."""
     gaps = [each.gap for each in gaps_between(log, at, at)]
     sentences = tuple(map(describe_watch_gap, gaps))
     last = log.last_recorder_commit_time()
@@ -51,7 +51,7 @@ def describe_gaps_at(log: EventLog, at: int) -> tuple[str, ...]:
 
 @contextmanager
 def add_gaps_to_not_found(log: EventLog, at: int) -> Iterator[None]:
-    """Adds the gaps of a moment to NotFound: the object may have existed."""
+    """Add the recording gaps at `at` to a NotFound raised inside: the object may have existed."""
     try:
         yield
     except NotFound as error:
@@ -69,12 +69,12 @@ def _merge_overlapping_gaps(gaps: Iterable[LoggedGap]) -> list[LoggedGap]:
             newest[sort] = len(joined)
             joined.append(LoggedGap(first, gap))
             continue
-        earlier, known = joined[newest[sort]]
+        earlier, earlier_gap = joined[newest[sort]]
         both = replace(
-            known,
-            kinds=tuple(sorted({*known.kinds, *gap.kinds})),
-            lost=known.lost or gap.lost,
-            until=max(filter(None, (known.until, gap.until)), default=None),
+            earlier_gap,
+            kinds=tuple(sorted({*earlier_gap.kinds, *gap.kinds})),
+            lost=earlier_gap.lost or gap.lost,
+            until=max(filter(None, (earlier_gap.until, gap.until)), default=None),
         )
         joined[newest[sort]] = LoggedGap(min(first, earlier), both)
     return joined

@@ -87,7 +87,7 @@ def object_history(
     """
     subject = f"{kind.name}/{key}"
     cluster.refresh_if_empty()
-    gaps = () if cluster.state.observed is None else gap_entries(cluster, subject, since, until)
+    gaps = () if cluster.state.observed is None else recording_gap_entries(cluster, subject, since, until)
     later_gaps = [entry for entry in gaps if entry.position > after]
     if since is not None:
         after = max(after, cluster.log.position_at(since - 1))
@@ -97,7 +97,7 @@ def object_history(
     yield from islice(heapq.merge(own, later_gaps, key=lambda entry: entry.position), limit)
 
 
-def gap_entries(
+def recording_gap_entries(
     cluster: Cluster, subject: str, since: int | None, until: int | None
 ) -> Iterator[HistoryEntry]:
     """Yield an entry for each gap in the life of `subject` between two times, at the gap's first event."""
@@ -129,9 +129,10 @@ def to_history_entries(
     changes = None
     for stored in events:
         if stored.type in (ObjectObserved.__name__, ObjectGone.__name__):
-            from ganger.history.read_changes import ReadChangeDescriber  # it loads the readers of all jobs
+            # It loads the readers of all jobs.
+            from ganger.history.read_object_changes import ObservedChangeDescriber
 
-            changes = changes or ReadChangeDescriber(subject, cluster)
+            changes = changes or ObservedChangeDescriber(subject, cluster)
             change = changes.describe(EVENT_READER.decode_event(stored.type, stored.line).payload, stored)
             assert change is not None
             yield msgspec.structs.replace(
@@ -160,19 +161,19 @@ def stored_events_of(
     """The stored events of an object's history, after `after` up to position `until`, at most `limit`."""
     subject = f"{kind.name}/{key}"
     if kind in (POD_GROUP, COMPOSITE_POD_GROUP):
-        return islice(_group_events(log, subject, after=after, until=until), limit)
+        return islice(_group_events_and_root_attempts(log, subject, after=after, until=until), limit)
     if kind is not POD:
         return log.history(subject, after=after, until=until, limit=limit)
-    own = list(log.history(subject, until=until))
+    pod_events = list(log.history(subject, until=until))
     attempts = (
         attempt
-        for wait in _member_waits(own)
-        for attempt in _attempts_during(log, wait, after=after, until=until)
+        for wait in _pending_periods_in_group(pod_events)
+        for attempt in _group_attempts_while_pending(log, wait, after=after, until=until)
     )
-    return islice(heapq.merge((event for event in own if event.position > after), attempts), limit)
+    return islice(heapq.merge((event for event in pod_events if event.position > after), attempts), limit)
 
 
-class _MemberWait(NamedTuple):
+class _PendingPeriod(NamedTuple):
     """A time in which a Pod waits as a member of `group`: after position `start`, before `end` (None: it
     still waits)."""
 
@@ -181,22 +182,21 @@ class _MemberWait(NamedTuple):
     end: int | None
 
 
-def _member_waits(pod_events: Iterable[StoredEvent]) -> Iterator[_MemberWait]:
-    """Yield the periods in which a Pod waited as a member of a group."""
-    wait: _MemberWait | None = None
+def _pending_periods_in_group(pod_events: Iterable[StoredEvent]) -> Iterator[_PendingPeriod]:
+    wait: _PendingPeriod | None = None
     for stored in pod_events:
         payload = EVENT_READER.decode_event(stored.type, stored.line).payload
         match payload:
             case PodAdded(group=str(group), node=None) | BindingFailed(group=str(group)):
-                wait = _MemberWait(group, stored.position, None)
-            case _ if wait is not None and _event_ends_wait(payload):
+                wait = _PendingPeriod(group, stored.position, None)
+            case _ if wait is not None and _event_binds_or_ends_pod(payload):
                 yield wait._replace(end=stored.position)
                 wait = None
     if wait is not None:
         yield wait
 
 
-def _event_ends_wait(payload: Payload) -> bool:
+def _event_binds_or_ends_pod(payload: Payload) -> bool:
     if isinstance(payload, PodUpdated):
         return payload.node is not None or event_ends_pod(payload)
     return isinstance(payload, PodBound | PodAssumed | PodPlaced | PodDeleted)
@@ -218,22 +218,26 @@ def pod_phase_in(payload: PodAdded | PodUpdated) -> str | None:
     return None
 
 
-def _attempts_during(
-    log: EventLog, wait: _MemberWait, *, after: int, until: int | None
+def _group_attempts_while_pending(
+    log: EventLog, wait: _PendingPeriod, *, after: int, until: int | None
 ) -> Iterator[StoredEvent]:
-    """The attempts for a Pod that waited as `wait`, between two positions."""
+    """Yield the group's scheduling attempts while its Pod was pending, between two positions."""
     last = min((end for end in (wait.end, until) if end is not None), default=None)
-    for stored in _group_events(log, f"PodGroup/{wait.group}", after=max(after, wait.start), until=last):
-        if stored.type in (ATTEMPT, ADVISED) and decode_decision(stored).snapshot >= wait.start:
+    for stored in _group_events_and_root_attempts(
+        log, f"PodGroup/{wait.group}", after=max(after, wait.start), until=last
+    ):
+        if stored.type in (ATTEMPT, ADVISED) and decode_attempt_or_advice(stored).snapshot >= wait.start:
             yield stored
 
 
-def _group_events(log: EventLog, subject: str, *, after: int, until: int | None) -> Iterator[StoredEvent]:
+def _group_events_and_root_attempts(
+    log: EventLog, subject: str, *, after: int, until: int | None
+) -> Iterator[StoredEvent]:
     """The events of a group, and the attempts of its root with the same findings as an earlier one. Such an
     attempt does not list the groups of the tree again."""
-    own = list(log.history(subject, until=until))
+    group_events = list(log.history(subject, until=until))
     attempts_by_root: dict[str, set[int]] = {}
-    for stored in own:
+    for stored in group_events:
         if stored.type == ATTEMPT and (entity := decode_attempt(stored).entity) != subject:
             attempts_by_root.setdefault(entity, set()).add(stored.position)
     again = [
@@ -244,7 +248,7 @@ def _group_events(log: EventLog, subject: str, *, after: int, until: int | None)
         ]
         for entity, positions in attempts_by_root.items()
     ]
-    return (event for event in heapq.merge(own, *again) if event.position > after)
+    return (event for event in heapq.merge(group_events, *again) if event.position > after)
 
 
 def newest_event_of(
@@ -257,11 +261,11 @@ def newest_event_of(
 
 
 def decode_attempt(stored: StoredEvent) -> GroupAttempted:
-    """Raises CorruptLog if `stored` is not an attempt."""
-    return attempt_in(EVENT_READER.decode_event(stored.type, stored.line))
+    """Decode a scheduling attempt. Raises CorruptLog if `stored` is another event."""
+    return require_attempt_payload(EVENT_READER.decode_event(stored.type, stored.line))
 
 
-def decode_decision(stored: StoredEvent) -> GroupAttempted | Advised:
+def decode_attempt_or_advice(stored: StoredEvent) -> GroupAttempted | Advised:
     """Decode an attempt or an advice. Raises CorruptLog if `stored` is another event."""
     return decode_advice(stored) if stored.type == ADVISED else decode_attempt(stored)
 
@@ -281,7 +285,7 @@ def _build_entry(
     if isinstance(payload, GroupAttempted) and payload.same_as is not None:
         original = findings.get(payload.same_as)
         if original is None:
-            original = findings[payload.same_as] = attempt_in(event_at(payload.same_as))
+            original = findings[payload.same_as] = require_attempt_payload(event_at(payload.same_as))
     changed: Sequence[str] = ()
     if isinstance(payload, PodAdded | PodUpdated) and payload.object is not UNSET:
         if payload.key in pods:
@@ -308,8 +312,8 @@ def _with_node_name(manifest: msgspec.Raw, node: str) -> msgspec.Raw:
     return msgspec.Raw(msgspec.json.encode(pod))
 
 
-def attempt_in(event: Event) -> GroupAttempted:
-    """The attempt in `event`. Raises CorruptLog if it is another event."""
+def require_attempt_payload(event: Event) -> GroupAttempted:
+    """Return the GroupAttempted payload of `event`. Raises CorruptLog for another type."""
     if not isinstance(event.payload, GroupAttempted):
         raise CorruptLog(
             f"expected a GroupAttempted event, got {type(event.payload).__name__}", position=event.position

@@ -17,11 +17,11 @@ from ganger.worker.object_views import record_of
 
 
 class PodSetProgress(NamedTuple):
-    """The Pods of `subject` that exist, also those that have ended. Times are in microseconds.
+    """The size, start and end of a gang or Pod, including ended Pods. Times are in microseconds.
 
-    `phases` counts them, and `requests` is what they request together, the scarcest resource first. `started`
-    is when the first one got a node. `last_end` is the position of the last change, if all of them have ended
-    and the log has seen that happen.
+    `phases` counts the Pods, and `requests` is what they request together, the scarcest resource first.
+    `started` is when the first one got a node. `last_end` is the position of the last change, if all of them
+    have ended and the log has seen that happen.
     """
 
     subject: str
@@ -43,8 +43,8 @@ class PodSetProgress(NamedTuple):
         return None if stored is None else stored.at
 
 
-def progress_of(state: State, subject: str) -> PodSetProgress | None:
-    """The progress of a group or a Pod; None if it has no Pods, or is something else."""
+def pod_set_progress_of(state: State, subject: str) -> PodSetProgress | None:
+    """Return the Pod counts and start time of a group or a Pod; None if it has no Pods."""
     record = record_of(state, *subject.split("/", 1))
     if not isinstance(record, Group):
         return _progress_of_pods(subject, [record]) if isinstance(record, Pod) else None
@@ -53,7 +53,7 @@ def progress_of(state: State, subject: str) -> PodSetProgress | None:
     return _progress_of_pods(subject, pods) if pods else None
 
 
-def count_last_phases(log: EventLog, subject: str, until: int) -> Counter[str]:
+def count_pods_by_last_phase(log: EventLog, subject: str, until: int) -> Counter[str]:
     """The last phases of a Pod, or of the Pods of a PodGroup, up to a position. Deleted Pods count, too."""
     phases: dict[str, str] = {}
     if subject.partition("/")[0] not in (POD.name, POD_GROUP.name):

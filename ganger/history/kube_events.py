@@ -21,7 +21,7 @@ from ganger.domain.log.events import Added, Event, GroupAttempted, PodAdded, Pod
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.stored_manifests import read_metadata
-from ganger.history.history import attempt_in, stored_events_of
+from ganger.history.history import require_attempt_payload, stored_events_of
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 
@@ -38,8 +38,8 @@ def events_about_pod(cluster: Cluster, key: str, *, until: int | None = None) ->
     """
     pod = OnePodView(
         key,
-        lambda position: attempt_in(cluster.event(position)),
-        lambda evicted, position: _preemptor_at(cluster, evicted.preemptor, position),
+        lambda position: require_attempt_payload(cluster.event(position)),
+        lambda evicted, position: _read_preemptor_from_log(cluster, evicted.preemptor, position),
     )
     recorder = EventAggregator()
     for event in _decode_events(stored_events_of(cluster.log, POD, key, until=until)):
@@ -58,7 +58,7 @@ def recent_events(cluster: Cluster, *, now: int, until: int | None = None) -> li
     head = cluster.log.head().position if until is None else until
     begin = min(head, cluster.log.position_at((now - EVENT_TTL_US) // HOUR * HOUR - 1))
     state = cluster.state_at(begin)
-    world = WholeClusterView(state, lambda position: attempt_in(cluster.event(position)))
+    world = WholeClusterView(state, lambda position: require_attempt_payload(cluster.event(position)))
     recorder = EventAggregator()
     for event in _decode_events(cluster.log.read(begin, head)):
         for occurrence in kube_events_caused_by(event, world):
@@ -86,8 +86,7 @@ def as_core_v1_event(event: KubeEvent) -> dict[str, Any]:
     }
 
 
-def as_events_k8s_io(event: KubeEvent) -> dict[str, Any]:
-    """The Event in `events.k8s.io/v1`."""
+def as_events_k8s_io_v1(event: KubeEvent) -> dict[str, Any]:
     first = event.first
     return {
         "apiVersion": EVENT_OF_GROUP.api_version,
@@ -118,7 +117,7 @@ def _event_metadata(event: KubeEvent) -> dict[str, Any]:
 
 
 def _common_event_fields(event: KubeEvent) -> dict[str, Any]:
-    """The fields that are the same in both versions."""
+    """Return the Event fields that `v1` and `events.k8s.io/v1` share."""
     shown: dict[str, Any] = {"eventTime": rfc3339_micro(event.first.at)}
     if event.count > 1:
         shown["series"] = {"count": event.count, "lastObservedTime": rfc3339_micro(event.last_at)}
@@ -153,7 +152,7 @@ def _object_reference(kind: str, key: str, uid: str, revision: int) -> dict[str,
     }
 
 
-def _preemptor_at(cluster: Cluster, subject: str, position: int) -> Preemptor:
+def _read_preemptor_from_log(cluster: Cluster, subject: str, position: int) -> Preemptor:
     """The entity that preempts as `subject` at `position`, found by reading backwards from there."""
     node, attempt, key = None, 0, subject.partition("/")[2]
     for event in _decode_events(cluster.log.history(subject, until=position, newest_first=True)):

@@ -30,8 +30,8 @@ class ObjectLife:
     deletion: StoredEvent | None = None
 
 
-def split_into_lives(events: Iterable[StoredEvent], subject: str) -> list[ObjectLife]:
-    """Return the lives in the history of `subject`, oldest first.
+def split_history_by_uid(events: Iterable[StoredEvent], subject: str) -> list[ObjectLife]:
+    """Split the events of a name into one ObjectLife for each object that had it, oldest first.
 
     After a deletion, the next creation begins a life. That can be the creation of a Pod, which may be older
     than its group. The end of a Pod belongs to the life in which the Pod was created or bound.
@@ -40,7 +40,7 @@ def split_into_lives(events: Iterable[StoredEvent], subject: str) -> list[Object
     life_of_pod: dict[str, ObjectLife] = {}
     for stored in events:
         payload = EVENT_READER.decode_event(stored.type, stored.line).payload
-        metadata, life = _subject_metadata(payload, subject), lives[-1]
+        metadata, life = _metadata_if_creation_event(payload, subject), lives[-1]
         is_replaced = metadata is not None and life.uid not in (None, metadata.get("uid"))
         if is_replaced or (life.deletion and (metadata or isinstance(payload, ev.Added | ev.PodAdded))):
             life.deletion = life.deletion or stored
@@ -64,8 +64,8 @@ def split_into_lives(events: Iterable[StoredEvent], subject: str) -> list[Object
     return [life for life in lives if life.events]
 
 
-def subject_in_log(job: Ref) -> str:
-    """Return the subject of `job` as events have it: its kind without the API group."""
+def log_subject_of_job(job: Ref) -> str:
+    """Return `Kind/namespace/name` for `job`, without the API group, as the log indexes it."""
     return f"{job.kind.partition('.')[0]}/{job.key}"
 
 
@@ -88,13 +88,12 @@ def descendant_group_events(log: EventLog, composite: str, until: int) -> Iterat
     for each in parents:
         for child, creations in children.pop(each, {}).items():
             parents.append(child)
-            for life in split_into_lives(log.history(child, until=until), child):
+            for life in split_history_by_uid(log.history(child, until=until), child):
                 if any(stored.position in creations for stored in life.events):
                     yield from life.events
 
 
-def _subject_metadata(payload: ev.Payload, subject: str) -> dict[str, str] | None:
-    """Return the metadata of `subject` if this event can be the first one about it."""
+def _metadata_if_creation_event(payload: ev.Payload, subject: str) -> dict[str, str] | None:
     if isinstance(payload, ev.Added | ev.PodAdded | ev.ObjectObserved) and _subject_of(payload) == subject:
         metadata: dict[str, str] = msgspec.json.decode(payload.object).get("metadata", {})
         return metadata | {"uid": payload.uid} if isinstance(payload, ev.ObjectObserved) else metadata

@@ -27,10 +27,10 @@ from ganger.history.history import decode_attempt, event_ends_pod, stored_events
 from ganger.history.times.moments import Moment
 from ganger.history.wait import (
     WaitInState,
-    capacity_user_of,
+    build_capacity_user,
+    current_wait_and_competitors,
     deleted_overtakers,
-    merge_occupants,
-    wait_in_state,
+    sum_capacity_usage,
 )
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT, MAX_POSITION
@@ -78,35 +78,35 @@ class WaitHistory(NamedTuple):
     waiting_since: str | None
 
 
-def wait_history_of(
+def attempts_and_node_users_of(
     cluster: Cluster, kind: Kind, key: str, since: Moment, until: Moment, end: State | None = None
 ) -> WaitHistory:
-    """Return an object's attempts and node users between two moments. `end` is the State at `until`."""
+    """Return an object's attempts, and the jobs on the nodes it needed. `end`: the State at `until`."""
     events = list(stored_events_of(cluster.log, kind, key, after=since.position, until=until.position))
-    attempts = list(attempts_among(events))
+    attempts = list(scheduling_attempts_in(events))
     ended = cluster.state_at(until.position) if end is None else end
-    wait = _last_wait(cluster, kind, key, ended, since, attempts)
+    wait = _find_last_wait(cluster, kind, key, ended, since, attempts)
     held = sorted(_node_uses_during_wait(cluster, wait, since, until), key=lambda each: -each.pods.amount)
     shown = sorted(held[:MAX_NODE_USERS], key=lambda each: (each.pods.started, each.pods.subject))
     return WaitHistory(
         attempts=attempts[-MAX_ATTEMPTS:],
         more_attempts=max(len(attempts) - MAX_ATTEMPTS, 0),
-        held=[_to_answer_item(each) for each in shown],
+        held=[_to_nodes_held(each) for each in shown],
         more_held=len(held) - len(shown),
         waiting_since=None if wait is None else rfc3339_micro(wait.wait.since),
     )
 
 
-def next_start(cluster: Cluster, kind: Kind, key: str, *, after: int) -> Moment | None:
+def first_scheduled_moment_after(cluster: Cluster, kind: Kind, key: str, *, after: int) -> Moment | None:
     """Return the moment at which an object was first scheduled after a position; None if it was not."""
-    for attempt in attempts_among(stored_events_of(cluster.log, kind, key, after=after)):
+    for attempt in scheduling_attempts_in(stored_events_of(cluster.log, kind, key, after=after)):
         if attempt.outcome == SCHEDULED:
             return Moment(attempt.position, parse_rfc3339(attempt.time))
     return None
 
 
-def attempts_among(events: Iterable[StoredEvent]) -> Iterator[AttemptInTime]:
-    """The attempts among the events of an object.
+def scheduling_attempts_in(events: Iterable[StoredEvent]) -> Iterator[AttemptInTime]:
+    """Yield the scheduling attempts among an object's events.
 
     Those of another scheduler are its first binding after a refusal, and its refusals. What it reports of
     many Pods in one second is one refusal.
@@ -136,8 +136,6 @@ def attempts_among(events: Iterable[StoredEvent]) -> Iterator[AttemptInTime]:
 
 
 class _LastWait(NamedTuple):
-    """A wait, and the State in which it was found."""
-
     wait: WaitInState
     state: State
 
@@ -154,7 +152,6 @@ class _NodeUse(NamedTuple):
 def _node_uses_during_wait(
     cluster: Cluster, waited: _LastWait | None, since: Moment, until: Moment
 ) -> list[_NodeUse]:
-    """Return the Pods that used the nodes between two moments while the object waited."""
     if waited is None or waited.wait.contention is None:
         return []
     wait, last = waited
@@ -177,25 +174,25 @@ def _node_uses_during_wait(
     return _merge_overlapping_uses(uses)
 
 
-def _last_wait(
+def _find_last_wait(
     cluster: Cluster, kind: Kind, key: str, end: State, since: Moment, attempts: Sequence[AttemptInTime]
 ) -> _LastWait | None:
     """The wait of the object at the end, or else that before it was scheduled or deleted."""
     last = attempts[-1] if attempts else None
     is_starting = last is not None and last.outcome == SCHEDULED and last.position == end.position
-    found = None if is_starting else _wait_in_state(end, kind, key)
+    found = None if is_starting else _last_wait_if_waiting(end, kind, key)
     if found is not None or last is None:
         return found
     if last.outcome != SCHEDULED:  # it was deleted while it waited
         later = stored_events_of(cluster.log, kind, key, after=last.position, until=end.position)
         ended = next((each.position for each in later if each.type == PodDeleted.__name__), last.position + 1)
-        return _wait_in_state(cluster.state_at(max(ended - 1, since.position)), kind, key)
-    return _wait_in_state(cluster.state_at(max(last.position - 1, since.position)), kind, key)
+        return _last_wait_if_waiting(cluster.state_at(max(ended - 1, since.position)), kind, key)
+    return _last_wait_if_waiting(cluster.state_at(max(last.position - 1, since.position)), kind, key)
 
 
-def _wait_in_state(state: State, kind: Kind, key: str) -> _LastWait | None:
+def _last_wait_if_waiting(state: State, kind: Kind, key: str) -> _LastWait | None:
     record = record_of(state, kind.name, key)
-    wait = wait_in_state(state, record) if isinstance(record, Pod | Group) else None
+    wait = current_wait_and_competitors(state, record) if isinstance(record, Pod | Group) else None
     return None if wait is None else _LastWait(wait, state)
 
 
@@ -219,7 +216,7 @@ def _merge_overlapping_uses(held: Sequence[_NodeUse]) -> list[_NodeUse]:
         if place is not None and each.pods.started <= joined[place].until:
             one = joined[place]
             joined[place] = one._replace(
-                pods=merge_occupants(one.pods, each.pods), until=max(one.until, each.until)
+                pods=sum_capacity_usage(one.pods, each.pods), until=max(one.until, each.until)
             )
         else:
             newest[owner] = len(joined)
@@ -227,7 +224,7 @@ def _merge_overlapping_uses(held: Sequence[_NodeUse]) -> list[_NodeUse]:
     return joined
 
 
-def _to_answer_item(held: _NodeUse) -> NodesHeld:
+def _to_nodes_held(held: _NodeUse) -> NodesHeld:
     until = None if held.until == MAX_POSITION else rfc3339_micro(held.until)
-    holder = capacity_user_of(held.workload, held.pods, held.resource)
+    holder = build_capacity_user(held.workload, held.pods, held.resource)
     return NodesHeld(**asdict(holder), created=rfc3339_micro(held.pods.created), until=until)

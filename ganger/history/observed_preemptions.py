@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from itertools import chain, takewhile
 from typing import Final, NamedTuple
 
-from ganger.advising.scheduler_verdicts import verdicts_about, verdicts_about_pod
+from ganger.advising.scheduler_verdicts import verdicts_about_group, verdicts_about_pod
 from ganger.domain.findings.phrase import Phrase, RefList
 from ganger.domain.kube.messages import PREEMPTED
 from ganger.domain.kube.times import SECOND, rfc3339
@@ -44,28 +44,30 @@ class ObservedPreemption(NamedTuple):
         return (f"{pods} preempted at {rfc3339(self.at)}", *by)
 
 
-def preemption_of_group(cluster: Cluster, state: State, group: Group) -> ObservedPreemption | None:
+def last_preemption_of_group(cluster: Cluster, state: State, group: Group) -> ObservedPreemption | None:
     """The last preemption or eviction of members of `group`."""
-    return _last_preemption(cluster, state, verdicts_about(cluster, state, group))
+    return _last_preemption(cluster, state, verdicts_about_group(cluster, state, group))
 
 
 def preemption_of_pod(cluster: Cluster, state: State, pod: str, uid: str) -> ObservedPreemption | None:
     """The preemption or eviction of the Pod with the subject `pod`, which may be gone."""
-    found = _last_preemption(cluster, state, _final_verdicts(cluster, state, pod, uid))
+    found = _last_preemption(cluster, state, _last_true_pod_conditions(cluster, state, pod, uid))
     return None if found is None else found._replace(pods=())
 
 
-def deleted_pods_preemption(
+def last_preemption_of_deleted_pods(
     cluster: Cluster, state: State, workload: str, namespace: str
 ) -> ObservedPreemption | None:
     """The last preemption or eviction of deleted Pods of a workload. Their replacements do not show it."""
     pods = deleted_pods_of(cluster, state, workload, namespace)
-    said = (_final_verdicts(cluster, state, f"Pod/{pod.key}", pod.metadata["uid"]) for pod in pods)
+    said = (_last_true_pod_conditions(cluster, state, f"Pod/{pod.key}", pod.metadata["uid"]) for pod in pods)
     return _last_preemption(cluster, state, chain.from_iterable(said))
 
 
-def _final_verdicts(cluster: Cluster, state: State, pod: str, uid: str) -> Iterable[VerdictObserved]:
-    """Return the last verdicts about a Pod, unless Kubernetes has retracted them."""
+def _last_true_pod_conditions(
+    cluster: Cluster, state: State, pod: str, uid: str
+) -> Iterable[VerdictObserved]:
+    """Return the newest conditions observed of a Pod, up to one that is not True."""
     return takewhile(lambda words: words.status == "True", verdicts_about_pod(cluster, state, pod, uid))
 
 
@@ -85,17 +87,17 @@ def _last_preemption(
     return ObservedPreemption(at, tuple(sorted(pods)), by, reason)
 
 
-def _is_eviction(words: VerdictObserved) -> bool:
-    return words.condition == DISRUPTION_TARGET and words.status == "True" and bool(words.reason)
+def _is_eviction(verdict: VerdictObserved) -> bool:
+    return verdict.condition == DISRUPTION_TARGET and verdict.status == "True" and bool(verdict.reason)
 
 
-def _find_preemptor(cluster: Cluster, state: State, words: VerdictObserved) -> str | None:
+def _find_preemptor(cluster: Cluster, state: State, verdict: VerdictObserved) -> str | None:
     """The workload or the gang of the object whose uid is in the message; None if that is not there."""
-    uids = set(_UID.findall(words.message))
+    uids = set(_UID.findall(verdict.message))
     records: tuple[Group | Pod, ...] = (*state.groups.values(), *state.pods.values()) if uids else ()
-    found = next((record for record in records if record.uid in uids), None)
-    if found is None:
+    preemptor = next((record for record in records if record.uid in uids), None)
+    if preemptor is None:
         return None
-    return owning_job_of(cluster.manifest_at(found.manifest)["metadata"]) or (
-        found.subject if isinstance(found, Group) else state.entity_name(found)
+    return owning_job_of(cluster.manifest_at(preemptor.manifest)["metadata"]) or (
+        preemptor.subject if isinstance(preemptor, Group) else state.entity_name(preemptor)
     )

@@ -23,7 +23,13 @@ from ganger.domain.state.state import State
 from ganger.domain.state.totals import ResourceTotals, Totals, totals_of
 from ganger.history.gaps import gap_notes
 from ganger.history.history import stored_events_of
-from ganger.history.node_users import SCHEDULED, AttemptInTime, NodesHeld, attempts_among, wait_history_of
+from ganger.history.node_users import (
+    SCHEDULED,
+    AttemptInTime,
+    NodesHeld,
+    attempts_and_node_users_of,
+    scheduling_attempts_in,
+)
 from ganger.history.times.moments import Moment, log_start_time
 from ganger.store.log import MAX_POSITION
 from ganger.worker.cluster import Cluster
@@ -93,8 +99,7 @@ class TimelineMoment(TimelinePart, frozen=True, kw_only=True):
     gpus: GpusInTime | UnsetType = UNSET
 
     @property
-    def has_other_gpus(self) -> bool:
-        """Whether `gpus` tell something that `resources` do not."""
+    def gpus_differ_from_resources(self) -> bool:
         if (gpus := self.gpus) is UNSET:
             return False
         devices = [each for name, each in self.resources.items() if is_gpu(name)]
@@ -125,8 +130,7 @@ class Timeline(TimelinePart, frozen=True, kw_only=True):
 
 
 class _Span(NamedTuple):
-    """The time of an answer, and the totals at its end. `state` is the State there, None if it is the current
-    one."""
+    """The time range of a timeline, with the totals and the State (None: the current one) at its end."""
 
     begin: Moment
     end: Moment
@@ -151,19 +155,22 @@ def build_timeline(
     if about is not None:
         about = kind_and_key_in_log(cluster, *about)
         since, until = lifetime_bounds(cluster, *about, since, until)
-    span = _resolve_span(cluster, since, until)
+    span = _resolve_time_range(cluster, since, until)
     begin, end = span.begin, span.end
     step = choose_round_step(begin.now, end.now, points)
-    times = _round_times(begin.now, end.now, step)
-    totals = [*_totals_at(cluster, times, end, step), (end.position, span.totals)]
-    moments, notes = _build_moments([*times, end.now], totals), gap_notes(cluster.log, begin.now, end.now)
+    times = _step_multiples_between(begin.now, end.now, step)
+    totals = [*_position_and_totals_at_times(cluster, times, end, step), (end.position, span.totals)]
+    moments, notes = (
+        _build_timeline_samples([*times, end.now], totals),
+        gap_notes(cluster.log, begin.now, end.now),
+    )
     if notes:
         notes.append("The counts of Pods and resources have the changes in a gap only from its end on.")
     answer = Timeline(step_seconds=step // SECOND, moments=tuple(moments), notes=tuple(notes))
     if about is None:
         return answer
     kind, key = about
-    story = wait_history_of(cluster, kind, key, begin, end, span.state)
+    story = attempts_and_node_users_of(cluster, kind, key, begin, end, span.state)
     return replace(
         answer,
         object=f"{kind.name}/{key}",
@@ -175,14 +182,16 @@ def build_timeline(
     )
 
 
-def moments_at(cluster: Cluster, times: Sequence[int], step: int) -> list[TimelineMoment]:
+def sample_cluster_at_times(cluster: Cluster, times: Sequence[int], step: int) -> list[TimelineMoment]:
     """Return the cluster at `times`, which ascend. Only multiples of `step` use the cached totals."""
     with cluster.lock:
         cluster.refresh()
         head, totals = Moment(cluster.state.position, cluster.state.at), totals_of(cluster.state)
-    past = list(_totals_at(cluster, [time for time in times if time < head.now], head, step))
+    past = list(
+        _position_and_totals_at_times(cluster, [time for time in times if time < head.now], head, step)
+    )
     since_head = [(head.position, totals)] * (len(times) - len(past))
-    return _build_moments(times, past + since_head)
+    return _build_timeline_samples(times, past + since_head)
 
 
 # The time of an answer
@@ -203,8 +212,7 @@ def kind_and_key_in_log(cluster: Cluster, kind: Kind, key: str) -> tuple[Kind, s
 def lifetime_bounds(
     cluster: Cluster, kind: Kind, key: str, since: Moment | None, until: Moment | None
 ) -> tuple[Moment, Moment | None]:
-    """`since` and `until`, where they are None the first and the last event about an object. The end stays
-    None if it waits."""
+    """Default `since` and `until` to an object's first and last event; `until` stays None if it waits."""
     subject = f"{kind.name}/{key}"
     base = cluster.log.head_before_start()
     oldest = Moment(base.position, base.at)  # older events are carried: the log has no State for them
@@ -220,7 +228,7 @@ def lifetime_bounds(
     return since or max(oldest, Moment(first.position, first.at)), until
 
 
-def _resolve_span(cluster: Cluster, since: Moment | None, until: Moment | None) -> _Span:
+def _resolve_time_range(cluster: Cluster, since: Moment | None, until: Moment | None) -> _Span:
     past = None
     if until is None:
         with cluster.lock:
@@ -244,13 +252,13 @@ def _resolve_span(cluster: Cluster, since: Moment | None, until: Moment | None) 
 
 
 def choose_round_step(begin: int, end: int, points: int) -> int:
-    """The shortest distance with which less than `points` round times are needed, in microseconds."""
+    """Return the shortest round interval, in microseconds, that needs fewer than `points` samples."""
     days = (DAY * factor * 10**power for power in count() for factor in (1, 2, 5))
     steps = chain((SECOND * step for step in _STEPS_S), days)
-    return next(step for step in steps if len(_round_times(begin, end, step)) < points)
+    return next(step for step in steps if len(_step_multiples_between(begin, end, step)) < points)
 
 
-def _round_times(begin: int, end: int, step: int) -> range:
+def _step_multiples_between(begin: int, end: int, step: int) -> range:
     """The multiples of `step` from `begin` on and before `end`."""
     return range(-(-begin // step) * step, end, step)
 
@@ -258,12 +266,16 @@ def _round_times(begin: int, end: int, step: int) -> range:
 # Totals
 
 
-def _build_moments(times: Sequence[int], totals: Sequence[tuple[int, Totals]]) -> list[TimelineMoment]:
+def _build_timeline_samples(
+    times: Sequence[int], totals: Sequence[tuple[int, Totals]]
+) -> list[TimelineMoment]:
     offered = {name for _, each in totals for name in each.resources}
-    return [_build_moment(time, *each, offered) for time, each in zip(times, totals, strict=True)]
+    return [_build_timeline_sample(time, *each, offered) for time, each in zip(times, totals, strict=True)]
 
 
-def _build_moment(time: int, position: int, totals: Totals, offered: Container[str]) -> TimelineMoment:
+def _build_timeline_sample(
+    time: int, position: int, totals: Totals, offered: Container[str]
+) -> TimelineMoment:
     return TimelineMoment(
         position=position,
         time=rfc3339_micro(time),
@@ -274,7 +286,7 @@ def _build_moment(time: int, position: int, totals: Totals, offered: Container[s
 
 
 def resource_amounts_in(totals: Totals, also: Container[str]) -> dict[str, ResourceInTime]:
-    """The resources of `totals`, as answers have them. One which is not offered must be in `also`."""
+    """Return the amounts by resource. A resource that no node offers is included only if in `also`."""
     lacking = {
         name: ResourceTotals(waiting=amount) for name, amount in totals.not_offered.items() if name in also
     }
@@ -284,16 +296,16 @@ def resource_amounts_in(totals: Totals, also: Container[str]) -> dict[str, Resou
     }
 
 
-def _totals_at(
+def _position_and_totals_at_times(
     cluster: Cluster, times: Sequence[int], end: Moment, step: int
 ) -> Iterator[tuple[int, Totals]]:
-    """The position and the totals at each of `times`, which are before `end`."""
+    """Yield the log position and the cluster's resource totals at each of `times`, before `end`."""
     if not times:
         return
     cached = deque(
         cluster.past_totals.load_samples(cluster.log.position_at(times[0]), end.position, every=step)
     )
-    folded = _TotalsFolder(cluster)
+    folded = _TotalsReplayer(cluster)
     for time in times:
         while cached and cached[0].next_at <= time:
             cached.popleft()
@@ -302,7 +314,7 @@ def _totals_at(
     cluster.past_totals.save_samples(folded.new)
 
 
-class _TotalsFolder:
+class _TotalsReplayer:
     """Computes totals that are not cached, for ascending times. `new` are those to cache."""
 
     def __init__(self, cluster: Cluster) -> None:
@@ -332,14 +344,14 @@ class _TotalsFolder:
 
 
 MIN_WINDOW: Final = 2 * SECOND
-"""Zooming ends at this length."""
+"""The shortest window to which a chart zooms."""
 
 _MIN_LEAD_TIME: Final = 7_200 * SECOND
 """A chart has at least so much time before a wait: then the jobs started which have the nodes."""
 
 
 class TimeWindow(NamedTuple):
-    """From `begin` to `end`, both included, in microseconds."""
+    """A time range in microseconds, with both ends included."""
 
     begin: int
     end: int
@@ -365,41 +377,40 @@ class TimeWindow(NamedTuple):
 
 
 class GangTimeline(NamedTuple):
-    """The creation time of a gang, all its attempts, and the window that shows its wait."""
-
     created: int
     attempts: Sequence[AttemptInTime]
     window: TimeWindow
 
 
-def queryable_window(cluster: Cluster) -> TimeWindow:
-    """Return the window from the beginning of the log until now."""
+def window_from_log_start_to_now(cluster: Cluster) -> TimeWindow:
     now = max(cluster.clock.now(), cluster.log.head().at)
     begins = log_start_time(cluster.log)
     return TimeWindow(now if begins is None else begins, now)
 
 
-def window_of_log(cluster: Cluster, possible: TimeWindow) -> TimeWindow:
-    """The whole log, and a little of the time since its last event. `possible` is from `queryable_window`."""
+def chart_window_of_log(cluster: Cluster, possible: TimeWindow) -> TimeWindow:
+    """The whole log, and a little of the time since its last event.
+
+    `possible` is from `window_from_log_start_to_now`.
+    """
     return _window_with_end_margin(possible.begin, cluster.log.head().at, possible)
 
 
 def gang_timeline_of(cluster: Cluster, kind: Kind, key: str, possible: TimeWindow) -> GangTimeline:
-    """A gang until it last started, was deleted, or the log ends. Raises NotFound if it never existed."""
+    """Return a gang's creation time, attempts and chart window. Raises NotFound if it never existed."""
     kind, key = kind_and_key_in_log(cluster, kind, key)
     first, last = lifetime_bounds(cluster, kind, key, None, None)
-    attempts = list(attempts_among(list(stored_events_of(cluster.log, kind, key))))
+    attempts = list(scheduling_attempts_in(list(stored_events_of(cluster.log, kind, key))))
     if last is None:
         end = cluster.log.head().at
     elif attempts and attempts[-1].outcome == SCHEDULED:
         end = parse_rfc3339(attempts[-1].time)
     else:
         end = last.now
-    return GangTimeline(first.now, attempts, window_of_wait(first.now, end, possible))
+    return GangTimeline(first.now, attempts, chart_window_around_wait(first.now, end, possible))
 
 
-def window_of_wait(begin: int, end: int, possible: TimeWindow) -> TimeWindow:
-    """A wait, with some time before and after it."""
+def chart_window_around_wait(begin: int, end: int, possible: TimeWindow) -> TimeWindow:
     return _window_with_end_margin(
         possible.clamp(begin - max((end - begin) // 2, _MIN_LEAD_TIME)), end, possible
     )

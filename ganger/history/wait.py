@@ -35,7 +35,7 @@ MAX_LISTED_JOBS: Final = 100
 """The limit of an answer's lists of capacity users and of overtakers."""
 
 MAX_STARTS: Final = 1_000
-"""Attempts and bindings that are read from the log at most, the newest ones."""
+"""The most attempts and bindings that are read from the log, newest first."""
 
 _MAX_DELETED: Final = 100
 """Gangs and single Pods that were deleted since, of which the creation is looked up."""
@@ -44,14 +44,14 @@ _MAX_MANIFESTS: Final = 1_000
 """Manifests that are read to find out which workloads own the Pods."""
 
 DAEMON_SET: Final = "DaemonSet/"
-"""Its Pods come with the nodes and compete with no job."""
+"""The subject prefix of DaemonSets, whose Pods come with the nodes and compete with no job."""
 
 _SCHEDULED_MARKER: Final = b'"outcome":"scheduled"'
-"""In the line of an attempt that started something. To decode all the others takes longer."""
+"""The bytes that mark a successful attempt in a log line, so that others need no decoding."""
 
 
 class WaitInState(NamedTuple):
-    """A wait as a State has it: `since` in microseconds, and the capacity users and overtakers that exist.
+    """A job's wait: since when (µs), which existing Pods use what it lacks, and which overtook it.
 
     `until` is the position of the State, and `manifest` that of a waiting Pod. `seen` are the gangs and the
     keys of single Pods with nodes that are in the State.
@@ -66,11 +66,10 @@ class WaitInState(NamedTuple):
     seen: frozenset[str] = frozenset()
 
     def has_bound_pods_of(self, subject: str) -> bool:
-        """Whether the State has Pods with nodes of a gang, or this single Pod."""
         return subject.removeprefix("Pod/") in self.seen
 
 
-def wait_in_state(state: State, record: Pod | Group) -> WaitInState | None:
+def current_wait_and_competitors(state: State, record: Pod | Group) -> WaitInState | None:
     """The wait of a Pod or a group in `state`; None if it does not wait. Reads no log."""
     since = wait_start_time(state, record)
     if since is None:
@@ -88,11 +87,11 @@ def wait_in_state(state: State, record: Pod | Group) -> WaitInState | None:
         contention,
         users_of_contested_resource(state, contention),
         younger_jobs_started_first(state, contention),
-        _bound_subjects(state),
+        _bound_pod_and_gang_keys(state),
     )
 
 
-def _bound_subjects(state: State) -> frozenset[str]:
+def _bound_pod_and_gang_keys(state: State) -> frozenset[str]:
     """The keys of single Pods, and the subjects of gangs and of their roots, that got nodes."""
     pods = {pod.key for pod in state.pods.values() if pod.node is not None and pod.group is None}
     groups = {pod.group for pod in state.pods.values() if pod.node is not None and pod.group is not None}
@@ -116,11 +115,11 @@ class WaitSummary(NamedTuple):
 def summarize_wait(
     cluster: Cluster, state: State, record: Pod | Group, *, has_nodes: bool = False
 ) -> WaitSummary:
-    """The wait of `record`, also with those that started first and were deleted since.
+    """Return since when `record` waits, who uses what it lacks, and who overtook it, even if deleted.
 
     Nothing is in its way any more if it `has_nodes` that are chosen.
     """
-    if (wait := wait_in_state(state, record)) is None:
+    if (wait := current_wait_and_competitors(state, record)) is None:
         return WaitSummary()
     if wait.contention is None or has_nodes:
         return WaitSummary(rfc3339_micro(wait.since))
@@ -137,14 +136,14 @@ def summarize_wait(
             siblings = _describe_sibling_usage(each, resource)
     first = [
         each
-        for each in _group_by_workload(cluster, sorted([*wait.overtakers, *gone], key=_latest_start_key))
+        for each in _group_by_workload(cluster, sorted([*wait.overtakers, *gone], key=_newest_start_sort_key))
         if each.workload is None or not (each.workload == workload or each.workload.startswith(DAEMON_SET))
     ]
     return WaitSummary(
         since=rfc3339_micro(wait.since),
         siblings=siblings,
         holders=tuple(
-            capacity_user_of(each.workload, each.pods, resource) for each in owned[:MAX_LISTED_JOBS]
+            build_capacity_user(each.workload, each.pods, resource) for each in owned[:MAX_LISTED_JOBS]
         ),
         more_holders=max(len(owned) - MAX_LISTED_JOBS, 0),
         overtaken_by=tuple(map(_to_overtaker, first[:MAX_LISTED_JOBS])),
@@ -163,7 +162,7 @@ class _WorkloadPods(NamedTuple):
     pods: Occupants
 
 
-def _latest_start_key(each: Occupants) -> tuple[int, str]:
+def _newest_start_sort_key(each: Occupants) -> tuple[int, str]:
     return -each.started, each.subject
 
 
@@ -176,12 +175,14 @@ def _group_by_workload(cluster: Cluster, occupants: Sequence[Occupants]) -> list
         workload = None if manifest is None else owning_job_of(manifest["metadata"])
         name = workload or each.subject
         known = together.get(name)
-        together[name] = _WorkloadPods(workload, each if known is None else merge_occupants(known.pods, each))
+        together[name] = _WorkloadPods(
+            workload, each if known is None else sum_capacity_usage(known.pods, each)
+        )
     return list(together.values())
 
 
-def merge_occupants(one: Occupants, other: Occupants) -> Occupants:
-    """Add up both, under the name of `one`."""
+def sum_capacity_usage(one: Occupants, other: Occupants) -> Occupants:
+    """Add up the Pods, nodes and amounts of two users of capacity, under the name of `one`."""
     return one._replace(
         priority=max(one.priority, other.priority),
         pods=one.pods + other.pods,
@@ -192,8 +193,8 @@ def merge_occupants(one: Occupants, other: Occupants) -> Occupants:
     )
 
 
-def capacity_user_of(workload: str | None, pods: Occupants, resource: str) -> Holder:
-    """`pods`, which `workload` owns, as an answer shows them."""
+def build_capacity_user(workload: str | None, pods: Occupants, resource: str) -> Holder:
+    """Convert `pods`, which `workload` owns, to an answer's entry for a user of `resource`."""
     return Holder(
         object=pods.subject,
         workload=workload,
@@ -207,7 +208,6 @@ def capacity_user_of(workload: str | None, pods: Occupants, resource: str) -> Ho
 
 
 def _describe_sibling_usage(siblings: _WorkloadPods, resource: str) -> str:
-    """Describe what other Pods of the same workload use. They are not competitors."""
     kind, _, name = (siblings.workload or "").split("/")
     pods = siblings.pods
     others = f"{count_noun(pods.pods, 'other Pod')} of {kind} {name} {by_count(pods.pods, 'runs', 'run')}"
@@ -244,15 +244,15 @@ class _Binding(NamedTuple):
 def deleted_overtakers(
     cluster: Cluster, wait: WaitInState, contention: Contention
 ) -> tuple[list[Occupants], bool]:
-    """Return those that started during the wait and were deleted since, and whether there may be more."""
-    read = _bindings_by_others if cluster.state.is_observe_only else _bindings_by_ganger
+    """Return the deleted jobs that came later but started first, and whether there may be more."""
+    read = _bindings_by_other_scheduler if cluster.state.is_observe_only else _bindings_by_ganger
     starts, cut_off = read(cluster.log, wait, cluster.log.position_at(wait.since))
     by_subject: dict[str, list[_Binding]] = {}
     for start in starts:
         if start.node in contention.nodes and start.subject != contention.entity:
             by_subject.setdefault(start.subject, []).append(start)
     found = (
-        _deleted_occupants(cluster.log, contention, subject, together)
+        _deleted_overtaker_usage(cluster.log, contention, subject, together)
         for subject, together in islice(by_subject.items(), _MAX_DELETED)
     )
     return [each for each in found if each is not None], cut_off or len(by_subject) > _MAX_DELETED
@@ -286,7 +286,7 @@ def _bindings_by_ganger(log: EventLog, wait: WaitInState, after: int) -> tuple[l
     return starts[::-1], read == MAX_STARTS or len(entities) >= MAX_STARTS
 
 
-def _bindings_by_others(log: EventLog, wait: WaitInState, after: int) -> tuple[list[_Binding], bool]:
+def _bindings_by_other_scheduler(log: EventLog, wait: WaitInState, after: int) -> tuple[list[_Binding], bool]:
     """Return another scheduler's bindings after position `after`, and whether the limit cut them off."""
     starts = []
     read = 0
@@ -302,11 +302,10 @@ def _bindings_by_others(log: EventLog, wait: WaitInState, after: int) -> tuple[l
     return starts, read == MAX_STARTS
 
 
-def _deleted_occupants(
+def _deleted_overtaker_usage(
     log: EventLog, contention: Contention, subject: str, starts: Sequence[_Binding]
 ) -> Occupants | None:
-    """The deleted Pods of `subject`, all of which count as the first one; None if it did not come later or
-    took nothing of what is lacking."""
+    """Sum the usage of a deleted gang or Pod; None if it is not newer, or used nothing that is lacking."""
     first = starts[-1]
     created = newest_event_of(log, PodAdded.__name__, f"Pod/{first.pod}", until=first.position)
     if created is None:

@@ -33,8 +33,8 @@ def silence_cli_output() -> Iterator[None]:
         raise CannotDo(format_os_error(error)) from error
 
 
-def moment_text(when: When | None, name: str, *, may_be_future: bool = False) -> str | None:
-    """The argument `name` as a store takes it. A time without a zone is in that of this machine."""
+def to_moment_argument(when: When | None, name: str, *, may_be_future: bool = False) -> str | None:
+    """Convert a position, time or age to the text of `--at`. `name` is for error messages."""
     if when is None:
         return None
     if isinstance(when, datetime):
@@ -48,7 +48,6 @@ def moment_text(when: When | None, name: str, *, may_be_future: bool = False) ->
 
 
 def as_name_tuple(names: str | Iterable[str]) -> tuple[str, ...]:
-    """Return `names` as a tuple. A single string is one name."""
     return (names,) if isinstance(names, str) else tuple(names)
 
 
@@ -59,13 +58,13 @@ def to_manifest_inputs(given: ManifestSource | Iterable[ManifestSource], name: s
     return [_to_manifest_input(each, f"{name}[{index}]") for index, each in enumerate(given)]
 
 
-def _to_manifest_input(given: ManifestSource, name: str) -> str | PastedText:
-    if isinstance(given, str) and "\n" in given:
-        return PastedText(name, given)
-    if isinstance(given, str | PathLike):
-        return fspath(given)
+def _to_manifest_input(source: ManifestSource, name: str) -> str | PastedText:
+    if isinstance(source, str) and "\n" in source:
+        return PastedText(name, source)
+    if isinstance(source, str | PathLike):
+        return fspath(source)
     try:
-        return PastedText(name, json.dumps(dict(given), default=_datetime_to_json))
+        return PastedText(name, json.dumps(dict(source), default=_datetime_to_json))
     except (TypeError, ValueError) as error:
         raise CannotDo(f"{name} must be a manifest of plain data, or a path: {error}") from error
 

@@ -18,19 +18,19 @@ from ganger.cli.source.changes import (
     read_change_manifests,
 )
 from ganger.cli.source.local_questions import LocalQuestions
-from ganger.cli.targets import NameQuery, PeriodQuery, narrow_source_to_target, parse_named_targets
+from ganger.cli.targets import NameQuery, PeriodQuery, parse_named_targets, with_target_kind_and_namespace
 from ganger.domain.log.events import PAYLOADS
 from ganger.history.log_pages import LogPage
-from ganger.history.times.moments import parse_span_us
+from ganger.history.times.moments import parse_duration_us
 from ganger.library.arguments import (
     ManifestSource,
     When,
     as_name_tuple,
-    moment_text,
     silence_cli_output,
     to_manifest_inputs,
+    to_moment_argument,
 )
-from ganger.replay.replay import ReplayResult, StoredLog, replay, snapshots_of
+from ganger.replay.replay import ReplayResult, StoredLog, replay, snapshot_store_of
 from ganger.report.totals import GroupBy, Report, grouping_error_message
 from ganger.sources.api_server.opening import needs_kind_discovery
 from ganger.whatif.deleted_jobs import parse_kind_to_delete
@@ -79,9 +79,9 @@ class OpenedCluster:
         The search for remedies ends after a number of tries, or after `deadline` seconds.
         """
         _validate_choice("level", level, LEVELS)
-        with self._open_questions_about(name, namespace) as (questions, target):
+        with self._backend_and_target(name, namespace) as (questions, target):
             deadline = deadline if level else 0.0
-            found, _ = questions.why(target, at=moment_text(at, "at"), level=level, deadline=deadline)
+            found, _ = questions.why(target, at=to_moment_argument(at, "at"), level=level, deadline=deadline)
         return found
 
     def history(
@@ -96,14 +96,14 @@ class OpenedCluster:
         """The events of a job or an object, oldest first. `types`, such as `GroupAttempted`, select some."""
         for each in (types := as_name_tuple(types)):
             _validate_choice("types", each, sorted(PAYLOADS))
-        with self._open_questions_about(name, namespace) as (questions, target):
+        with self._backend_and_target(name, namespace) as (questions, target):
             return questions.events(target, _parse_period(since, until), types)
 
     def story(
         self, name: str, *, namespace: str | None = None, since: When | None = None, until: When | None = None
     ) -> StoryPage:
         """The history in few items: each wait once, with its length and its cause."""
-        with self._open_questions_about(name, namespace) as (questions, target):
+        with self._backend_and_target(name, namespace) as (questions, target):
             return questions.story(target, _parse_period(since, until), newest_first=False, limit=None)
 
     def report(
@@ -117,7 +117,7 @@ class OpenedCluster:
         """The GPU-hours and waits of all jobs, or of those in `namespace`. `rows()` has them as a table."""
         if fault := grouping_error_message(by):
             raise CannotDo(f"by: {by!r} {fault}")
-        with self._open_questions() as questions:
+        with self._locked_backend() as questions:
             return questions.report(
                 _parse_period(since, until, may_be_future=True), by=by, namespace=namespace
             )
@@ -145,7 +145,7 @@ class OpenedCluster:
         """
         _validate_choice("dry_run", dry_run, ("none", "server"))
         home, added = namespace or self._namespace, add_nodes or {}
-        with self._open_questions() as questions:
+        with self._locked_backend() as questions:
             applied, deleted = to_manifest_inputs(manifests, "manifests"), as_name_tuple(delete)
             config = None if configuration is None else to_manifest_inputs(configuration, "configuration")[0]
             changes = RequestedChanges(
@@ -165,21 +165,23 @@ class OpenedCluster:
                         "dry_run: 'server' needs manifests, and context= or kubeconfig= in ganger.open"
                     )
                 changes = changes.with_server_dry_run(self._settings, applied)
-            return questions.whatif(WhatIfOptions(changes, moment_text(at, "at"), _span_text(span), deadline))
+            return questions.whatif(
+                WhatIfOptions(changes, to_moment_argument(at, "at"), _validated_duration_text(span), deadline)
+            )
 
     def replay(self, *, against_current: bool = False) -> ReplayResult:
         """Make each decision of the log again. The result is `same`, or has the first `divergence`."""
-        with self._open_questions() as questions:
+        with self._locked_backend() as questions:
             if isinstance(questions.cluster, ListedCluster):
                 raise CannotDo("a saved or running cluster has no decisions to replay: open a log or a store")
             log = questions.cluster.log
-            return replay(StoredLog(log), snapshots=snapshots_of(log), against_current=against_current)
+            return replay(StoredLog(log), snapshots=snapshot_store_of(log), against_current=against_current)
 
     @contextmanager
-    def _open_questions(self) -> Iterator[LocalQuestions]:
+    def _locked_backend(self) -> Iterator[LocalQuestions]:
         if not self._finalizer.alive:
             raise CannotDo("the cluster is closed: call ganger.open again")
-        with silence_cli_output(), self._source.open_for_question(self._settings) as (questions, notes):
+        with silence_cli_output(), self._source.locked_backend(self._settings) as (questions, notes):
             assert isinstance(questions, LocalQuestions), "no server is asked"
             try:
                 yield questions
@@ -187,18 +189,18 @@ class OpenedCluster:
                 self.notes = tuple(dict.fromkeys((*notes, *questions.cluster.notes)))
 
     @contextmanager
-    def _open_questions_about(
+    def _backend_and_target(
         self, name: str, namespace: str | None
     ) -> Iterator[tuple[LocalQuestions, NameQuery]]:
-        """Also yield the parsed name. Reread for a custom kind, or a running cluster's other namespace."""
+        """Yield the backend and the parsed name. Reread the cluster for another kind or namespace."""
         words: tuple[str, ...] = tuple(name.split()) or ("",)
         if (before := self._settings.observed) is not None:
             with silence_cli_output():
                 place = before.namespace if before.files else namespace or self._namespace
-                words, observed = narrow_source_to_target(words, replace(before, namespace=place))
+                words, observed = with_target_kind_and_namespace(words, replace(before, namespace=place))
             kind = observed.kind if needs_kind_discovery(observed.kind) else before.kind
             self._settings = replace(self._settings, observed=replace(observed, kind=kind))
-        with self._open_questions() as questions:
+        with self._locked_backend() as questions:
             yield questions, NameQuery(words, namespace or self._namespace, only=namespace is not None)
 
 
@@ -209,17 +211,17 @@ def _validate_choice(name: str, value: object, choices: Iterable[object]) -> Non
 
 def _parse_period(since: When | None, until: When | None, *, may_be_future: bool = False) -> PeriodQuery:
     return PeriodQuery(
-        moment_text(since, "since", may_be_future=may_be_future),
-        moment_text(until, "until", may_be_future=may_be_future),
+        to_moment_argument(since, "since", may_be_future=may_be_future),
+        to_moment_argument(until, "until", may_be_future=may_be_future),
     )
 
 
-def _span_text(span: str | timedelta | None) -> str | None:
+def _validated_duration_text(span: str | timedelta | None) -> str | None:
     if span is None:
         return None
     text = f"{span // timedelta(seconds=1)}s" if isinstance(span, timedelta) else span
     try:
-        parse_span_us(text)
+        parse_duration_us(text)
     except ValueError as error:
         raise CannotDo(f"span: {text!r} {error}") from error
     return text

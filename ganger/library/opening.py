@@ -39,9 +39,9 @@ def open(  # noqa: A001 - as in `gzip.open`
         if (observed := settings.observed) is None:
             return OpenedCluster(settings, namespace or DEFAULT_NAMESPACE)
         if not observed.files:
-            from ganger.sources.api_server.opening import find_access
+            from ganger.sources.api_server.opening import resolve_cluster_access
 
-            namespace = namespace or find_access(observed.context, observed.kubeconfig).namespace
+            namespace = namespace or resolve_cluster_access(observed.context, observed.kubeconfig).namespace
         settings = replace(settings, observed=replace(observed, namespace=namespace))
         return OpenedCluster(settings, namespace or DEFAULT_NAMESPACE)
 

@@ -6,7 +6,7 @@ A run puts jobs on other nodes than the real scheduler did. Three rules prevent 
   where an idle node was cordoned. The two nodes then exchange their futures.
 - A node that is deleted takes no more Pods, and goes when its Pods have ended. A Pod that died with its node
   has that in its run time already.
-- Nodes `restore_all_nodes` at the end for jobs that are left over, as an autoscaler would bring them back.
+- Nodes come back at the end for jobs that are left over, as an autoscaler would bring them back.
 """
 
 from collections.abc import Callable, Sequence
@@ -16,7 +16,7 @@ import msgspec
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json
 from ganger.plan.load import Load, LoadNode, NodeChange
-from ganger.plan.node_pool import any_pod_selects_node_name, are_twin_nodes, rename_node_manifest
+from ganger.plan.node_pool import any_pod_selects_node_name, nodes_differ_only_in_name, rename_node_manifest
 from ganger.plan.repeated_refusals import UnloggedCluster
 from ganger.plan.run_objects import pod_deleted_event
 
@@ -48,14 +48,14 @@ class ChangingNodes:
         while self._changes and not self._changes[-1][1].at_us:
             self._changes.pop()
 
-    def next_due(self) -> int | None:
+    def next_change_time(self) -> int | None:
         return self._changes[-1][1].at_us if self._changes else None
 
     def apply_due_changes(self, now: int) -> None:
         while self._changes and self._changes[-1][1].at_us <= now:
             number, change = self._changes.pop()
             if self._may_exchange and self._names[number] in self._manifests:
-                self._swap_with_closest_twin(number, change)
+                self._swap_with_equally_busy_node(number, change)
             self._apply_node_manifest(number, change.manifest)
 
     def delete_drained_nodes(self) -> None:
@@ -68,18 +68,17 @@ class ChangingNodes:
                 self._cluster.append([*map(pod_deleted_event, daemons), ev.NodeDeleted(key=name, uid=uid)])
 
     def restore_all_nodes(self) -> None:
-        """Put every node that has changes back with its usual manifest."""
         self.can_come_back = False
         for number, node in enumerate(self._nodes):
             if node.history:
                 self._apply_node_manifest(number, node.manifest)
 
-    def _swap_with_closest_twin(self, number: int, change: NodeChange) -> None:
+    def _swap_with_equally_busy_node(self, number: int, change: NodeChange) -> None:
         names, facts = self._names, self._cluster.state.nodes.facts
         best, least = number, abs(self._count_pods_on(names[number]) - change.pods)
         for other, name in enumerate(names if least else ()):
             distance = abs(self._count_pods_on(name) - change.pods) if name in self._manifests else least
-            if distance < least and are_twin_nodes(facts(name), facts(names[number])):
+            if distance < least and nodes_differ_only_in_name(facts(name), facts(names[number])):
                 best, least = other, distance
         names[number], names[best] = names[best], names[number]
 

@@ -36,16 +36,16 @@ def _init_pool_process() -> None:
     parent = multiprocessing.parent_process()
     assert parent is not None, "only a process of the pool calls this"
 
-    def end_with_parent() -> None:
+    def exit_when_parent_dies() -> None:
         parent.join()
         os._exit(1)
 
-    Thread(target=end_with_parent, daemon=True).start()
+    Thread(target=exit_when_parent_dies, daemon=True).start()
 
 
 @contextmanager
 def dask_executor(address: str) -> Iterator[Executor]:
-    """Raises CannotPlan if the cluster cannot make the runs, also later. At the end, its runs are stopped."""
+    """Yield an executor on a Dask cluster, and stop its runs at the end. Raises CannotPlan, also later."""
     try:
         from ganger.plan.on_dask import DaskExecutor
     except ModuleNotFoundError as error:

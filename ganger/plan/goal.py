@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from ganger.domain.kube.ages import format_seconds
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import count_noun
-from ganger.plan.job_sets import GoalRun, SetWaits, unstarted_wait_us, waits_of_job_set
+from ganger.plan.job_sets import GoalRun, SetWaits, observed_wait_of_unstarted_us, waits_of_job_set
 from ganger.plan.load import Load, LoadJob
 from ganger.plan.run import RunFigures
 from ganger.plan.waits import WaitSeconds
@@ -23,7 +23,7 @@ _STEPS_DOWN: Final = (95, 88, 75)
 
 
 class WaitGoal(NamedTuple):
-    """Every job starts, none is stranded, and the `figure` of the waits is at most `seconds`.
+    """A target for waits: every job starts, and their mean, p95 or max is at most `seconds`.
 
     A job that is deleted while it waits need not start, if it has waited at most `seconds` by then.
     A goal for the longest wait also applies to each Pod that is owed a node (`waits.py`).
@@ -43,9 +43,9 @@ class WaitGoal(NamedTuple):
         if pods.stranded or (self.figure == "max" and pods.max > self.seconds):
             return False
         waits = (run.wait_seconds, *(each.wait_seconds for each in run.groups if self.in_each_group))
-        return all(self.figure_of(each) <= self.seconds for each in waits)
+        return all(self.statistic_of(each) <= self.seconds for each in waits)
 
-    def figure_of(self, waits: WaitSeconds) -> float:
+    def statistic_of(self, waits: WaitSeconds) -> float:
         return float(getattr(waits, self.figure))
 
 
@@ -54,7 +54,7 @@ def fewest_sufficient_nodes(met: Mapping[int, bool]) -> int | None:
     return min((nodes for nodes, is_met in met.items() if is_met), default=None)
 
 
-def next_node_counts(met: Mapping[int, bool], most: int) -> list[int]:
+def node_counts_to_try_next(met: Mapping[int, bool], most: int) -> list[int]:
     """Numbers of nodes up to `most`, after those in `met`; none once the answer is known."""
     fewest = fewest_sufficient_nodes(met)
     if fewest is None:
@@ -80,12 +80,14 @@ _LONGER_WAIT_FACTOR: Final = 2
 """Such a job is tried with so many times the goal's limit or its wait in the run, whichever is longer."""
 
 
-def decisive_open_wait_jobs(
+def jobs_whose_unknown_wait_matters(
     goal: WaitGoal, load: Load, numbers: Sequence[int], waits: Mapping[int, int], by: str
 ) -> list[str]:
-    """Return the names of jobs with an open wait, if longer waits of theirs would miss the goal."""
+    """Name the jobs that still waited at the record's end, if longer waits would miss the goal."""
     unknown = [
-        each for each in numbers if each in waits and _has_open_wait(load, load.jobs[each], waits[each])
+        each
+        for each in numbers
+        if each in waits and _still_waited_at_record_end(load, load.jobs[each], waits[each])
     ]
     if not unknown or not any(pods.is_measured for job in load.jobs for pods in job.pods):
         return []
@@ -95,13 +97,15 @@ def decisive_open_wait_jobs(
     return [load.jobs[each].name for each in unknown]
 
 
-def _has_open_wait(load: Load, job: LoadJob, wait_us: int) -> bool:
+def _still_waited_at_record_end(load: Load, job: LoadJob, wait_us: int) -> bool:
     """Return True if the job still waited when the record ended, and waits in the run, too.
 
     A delay of the controllers is no such wait, unless the job was not seen to wait much longer.
     """
     still_waits = load.end_us is not None and job.waited_us is None and job.deleted_after_us is None
-    return still_waits and wait_us - job.delay_us > min(NOISE_S * SECOND, unstarted_wait_us(load, job) // 2)
+    return still_waits and wait_us - job.delay_us > min(
+        NOISE_S * SECOND, observed_wait_of_unstarted_us(load, job) // 2
+    )
 
 
 # Whether a run of the unchanged cluster is so far from the record that no verdict on a goal can rest on it.
@@ -123,13 +127,13 @@ NOISE_S: Final = 15
 
 
 class RealAndRunWaits(NamedTuple):
-    """The waits of the same jobs, as they were and in a run."""
+    """The recorded and the simulated waits of the same jobs."""
 
     real: SetWaits
     ran: SetWaits
 
 
-def compare_with_record(
+def recorded_and_simulated_waits(
     load: Load, numbers: Sequence[int], waits: Mapping[int, int], by: str
 ) -> RealAndRunWaits:
     """Return the recorded and the simulated waits of the jobs with these `numbers`.
@@ -143,7 +147,7 @@ def compare_with_record(
         if job.waited_us is not None:
             real[number] = job.waited_us
             ran.update({number: waits[number]} if number in waits else {})
-        elif not job.is_already_running and (at_least := unstarted_wait_us(load, job)):
+        elif not job.is_already_running and (at_least := observed_wait_of_unstarted_us(load, job)):
             real[number], ran[number] = at_least, min(waits.get(number, at_least), at_least)
     return RealAndRunWaits(
         waits_of_job_set(load, list(real), real, by), waits_of_job_set(load, list(real), ran, by)
@@ -151,31 +155,31 @@ def compare_with_record(
 
 
 def describe_model_mismatch(goal: WaitGoal, one: RealAndRunWaits) -> str | None:
-    """Return a clause on how the run differs; None if it is not far from the record."""
+    """Describe how the simulated waits are far from the recorded ones; None if they are close."""
     if never := one.ran.never_started:
         return f"it never starts {count_noun(never, 'job')} that did start"
-    for where, real, ran in _real_and_run_figures(goal, one):
+    for where, real, ran in _real_and_simulated_statistics(goal, one):
         is_off = max(real, ran) > _MAX_ERROR_FACTOR * min(real, ran) and abs(real - ran) > goal.seconds / 2
         if abs(real - ran) > NOISE_S and (is_off or ran <= goal.seconds < real):
             return _describe_difference(goal, where, real, ran)
     return None
 
 
-def describe_near_miss(goal: WaitGoal, one: RealAndRunWaits) -> str | None:
-    """As `describe_model_mismatch`, if the run meets the goal and the record missed it, but they are too
-    close to be far.
-    """
-    for where, real, ran in _real_and_run_figures(goal, one):
+def describe_narrow_real_miss(goal: WaitGoal, one: RealAndRunWaits) -> str | None:
+    """Describe a goal that the simulation meets and reality missed by seconds; else None."""
+    for where, real, ran in _real_and_simulated_statistics(goal, one):
         if ran <= goal.seconds < real <= ran + NOISE_S:
             return _describe_difference(goal, where, real, ran)
     return None
 
 
-def _real_and_run_figures(goal: WaitGoal, one: RealAndRunWaits) -> Iterator[tuple[str, float, float]]:
+def _real_and_simulated_statistics(
+    goal: WaitGoal, one: RealAndRunWaits
+) -> Iterator[tuple[str, float, float]]:
     """For each row that must meet the goal: words for the row, its real figure, and that of the run."""
-    yield "", goal.figure_of(one.real.wait_seconds), goal.figure_of(one.ran.wait_seconds)
+    yield "", goal.statistic_of(one.real.wait_seconds), goal.statistic_of(one.ran.wait_seconds)
     for real, ran in zip(one.real.groups, one.ran.groups, strict=True) if goal.in_each_group else ():
-        yield f" in {real.name}", goal.figure_of(real.wait_seconds), goal.figure_of(ran.wait_seconds)
+        yield f" in {real.name}", goal.statistic_of(real.wait_seconds), goal.statistic_of(ran.wait_seconds)
 
 
 def _describe_difference(goal: WaitGoal, where: str, real: float, ran: float) -> str:

@@ -24,7 +24,14 @@ from ganger.plan.load import Load, LoadJob
 from ganger.plan.node_pool import any_pod_selects_node_name
 from ganger.plan.queues.objects import quota_objects_over_time
 from ganger.plan.run import RunFigures
-from ganger.plan.waits import GroupWaits, OwedNodes, PodWaits, WaitSeconds, summarize_waits, waits_by_group
+from ganger.plan.waits import (
+    GroupWaits,
+    PodWaits,
+    PodWaitTracker,
+    WaitSeconds,
+    summarize_waits,
+    waits_by_group,
+)
 from ganger.plan.withdrawals import Withdrawn
 
 
@@ -40,7 +47,7 @@ class JobSets(NamedTuple):
 
 
 class SetWaits(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """The figures of a Run, for one set of its jobs."""
+    """The wait statistics of one set of jobs in a simulation."""
 
     jobs: int
     never_started: int
@@ -51,7 +58,7 @@ class SetWaits(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class GoalRun(RunFigures, frozen=True, kw_only=True, rename="camel"):
-    """A run of a plan with a goal."""
+    """A simulation's result with separate waits for each set of jobs that a goal judges."""
 
     counted: SetWaits
     elsewhere: SetWaits
@@ -59,12 +66,12 @@ class GoalRun(RunFigures, frozen=True, kw_only=True, rename="camel"):
 
 
 def split_jobs_for_goal(load: Load, pool: Sequence[int]) -> JobSets:
-    """Split the jobs into the three sets. `pool` has the indexes of the nodes whose number varies."""
+    """Split the jobs by whether the goal counts them. `pool` indexes the nodes whose number varies."""
     nodes = [read_node(msgspec.Raw(load.nodes[each].manifest)) for each in pool]
     can_use = (
-        [True] * len(load.jobs) if len(pool) == len(load.nodes) else list(_jobs_can_use_nodes(load, nodes))
+        [True] * len(load.jobs) if len(pool) == len(load.nodes) else list(_can_use_nodes_per_job(load, nodes))
     )
-    have_gpus = list(load.jobs_have_gpus())
+    have_gpus = list(load.has_gpus_per_job())
     jobs = list(enumerate(zip(have_gpus, can_use, strict=True)))
     nodes_have_gpus = node_cards(nodes[0].labels, nodes[0].allocatable).total > 0
     nodes_have_gpus |= any(has and can for _, (has, can) in jobs)
@@ -77,9 +84,9 @@ def split_jobs_for_goal(load: Load, pool: Sequence[int]) -> JobSets:
     return JobSets(tuple(counted), tuple(elsewhere), tuple(others), counts_gpu_jobs, nodes_have_gpus)
 
 
-def _jobs_can_use_nodes(load: Load, nodes: Sequence[NodeFacts]) -> Iterator[bool]:
+def _can_use_nodes_per_job(load: Load, nodes: Sequence[NodeFacts]) -> Iterator[bool]:
     """Whether a Pod of each job could be on one of `nodes`. Of a job with GPUs, only Pods with GPUs count."""
-    shapes = load.pod_shapes()
+    shapes = load.pod_shapes_by_template()
     different = nodes if any_pod_selects_node_name(load) else nodes[:1]
     fits = {number: any(fits_if_empty(node, shape) for node in different) for number, shape in shapes.items()}
     with_gpus = {number for number, shape in shapes.items() if filter_gpu_resources(shape.requests)}
@@ -114,37 +121,41 @@ def _has_flavors_for_nodes(
 ) -> bool | None:
     """Whether a job's ClusterQueue has flavors of `nodes` for what is `requested`; None without a queue."""
     workload = KueueWorkload(namespace=namespace, name="", queue=local_queue)
-    found = cluster_queue_of(objects, workload) if local_queue else objects.cluster_queues.get(queue)
-    if found is None:
+    cluster_queue = cluster_queue_of(objects, workload) if local_queue else objects.cluster_queues.get(queue)
+    if cluster_queue is None:
         return None
     suitable = {
         name
         for name, flavor in objects.flavors.items()
         if any(flavor.node_labels.items() <= node.labels.items() for node in nodes)
     }
-    return all(suitable.intersection(each.flavors) for each in found.groups if requested & {*each.resources})
+    return all(
+        suitable.intersection(each.flavors) for each in cluster_queue.groups if requested & {*each.resources}
+    )
 
 
-def load_with_jobs(load: Load, numbers: Sequence[int]) -> Load:
-    """`load` with the jobs that have these indexes, which ascend."""
+def load_with_only_jobs(load: Load, numbers: Sequence[int]) -> Load:
+    """Return `load` with only the jobs at these indexes, which must ascend."""
     return replace(load, jobs=tuple(load.jobs[each] for each in numbers))
 
 
 def waits_of_job_set(
-    load: Load, numbers: Sequence[int], waits: Mapping[int, int], by: str, owed: OwedNodes | None = None
+    load: Load, numbers: Sequence[int], waits: Mapping[int, int], by: str, owed: PodWaitTracker | None = None
 ) -> SetWaits:
     """Summarize the waits of the jobs `numbers`. `waits` has microseconds by index, if they started."""
-    some = load_with_jobs(load, numbers)
-    own = {index: waits[number] for index, number in enumerate(numbers) if number in waits}
-    groups = waits_by_group(some, own, by)
+    some = load_with_only_jobs(load, numbers)
+    waits_by_index = {index: waits[number] for index, number in enumerate(numbers) if number in waits}
+    groups = waits_by_group(some, waits_by_index, by)
     names = [job.name for job in load.jobs]
-    not_started = (job for index, job in enumerate(some.jobs) if index not in own)
-    deleted = [unstarted_wait_us(load, job) for job in not_started if job.deleted_after_us is not None]
+    not_started = (job for index, job in enumerate(some.jobs) if index not in waits_by_index)
+    deleted = [
+        observed_wait_of_unstarted_us(load, job) for job in not_started if job.deleted_after_us is not None
+    ]
     return SetWaits(
         jobs=sum(each.jobs for each in groups),
         never_started=sum(each.never_started for each in groups),
         wait_seconds=summarize_waits(
-            [(own[n], gpus) for n, gpus in enumerate(some.gpus_per_job()) if n in own]
+            [(waits_by_index[n], gpus) for n, gpus in enumerate(some.gpus_per_job()) if n in waits_by_index]
         ),
         pod_waits=PodWaits() if owed is None else owed.summarize_pod_waits(names, frozenset(numbers)),
         groups=groups,
@@ -152,7 +163,7 @@ def waits_of_job_set(
     )
 
 
-def unstarted_wait_us(load: Load, job: LoadJob) -> int:
+def observed_wait_of_unstarted_us(load: Load, job: LoadJob) -> int:
     """The microseconds until a job that never started was deleted, or the record ended; 0 if unknown."""
     end = load.end_us if job.deleted_after_us is None else job.submitted_us + job.deleted_after_us
     return 0 if end is None else max(end - max(job.submitted_us, load.begin_us) + job.delay_us, 0)

@@ -1,4 +1,4 @@
-"""A load: nodes, and the jobs that came to them. It is small, since every run gets a copy."""
+"""A load: the nodes and jobs that `ganger plan` simulates. It is small, since every run gets a copy."""
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
@@ -30,7 +30,7 @@ _NEVER_STARTED = "never started in the trace"
 
 
 class CannotPlan(GangerError):
-    """The load or the question is not one that can be answered; the message says why."""
+    """An error for input or options with which `ganger plan` cannot simulate."""
 
 
 class LoadTemplate(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -43,7 +43,7 @@ class LoadTemplate(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class LoadPods(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """`count` Pods of a job, by the number of their template. Without `run_us` they never end.
+    """A set of `count` equal Pods of a simulated job. Without `run_us` they never end.
 
     `group` is the number of their PodGroup in the job. With a `node`, they have run there since `started_us`.
     A run time that `is_measured` counts from the binding, a simulated one from the whole second before.
@@ -95,7 +95,7 @@ class LoadWorkload(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class KueueChange(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """One of Kueue's objects, or a Namespace, from this time on. `manifest` is JSON; None: it is deleted."""
+    """A new version of a Kueue object or a Namespace from a time on. `manifest` is JSON; None: deleted."""
 
     at_us: int
     kind: str
@@ -149,7 +149,7 @@ class LoadJob(msgspec.Struct, frozen=True, array_like=True, gc=False, kw_only=Tr
 
 
 class NodeChange(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A node from this time on. `manifest` is JSON; None: it is deleted. It had so many `pods` then."""
+    """A node's new JSON `manifest` (None: deleted) from a time on, and how many `pods` it had then."""
 
     at_us: int
     manifest: bytes | None
@@ -169,7 +169,7 @@ class LoadNode(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Load(msgspec.Struct, frozen=True, kw_only=True):
-    """The input of a run. `jobs` are sorted by submission; those before `begin_us` exist when it begins.
+    """The nodes and jobs to simulate. `jobs` are sorted by submission; some exist before `begin_us`.
 
     `left_out` counts other jobs by the reason. `limits` are sentences on what a run cannot know of this load.
     """
@@ -196,18 +196,16 @@ class Load(msgspec.Struct, frozen=True, kw_only=True):
     gpu_resources: tuple[str, ...] = ()
     """The cluster's setting `gpuResources`."""
 
-    def pod_shapes(self) -> dict[int, PodShape]:
-        """Return the shape of each Pod template, by its number."""
-        return {number: spec.shape for number, spec in self._pod_specs().items()}
+    def pod_shapes_by_template(self) -> dict[int, PodShape]:
+        return {number: spec.shape for number, spec in self._pod_specs_by_template().items()}
 
     def highest_priority(self) -> int:
-        """Return the highest priority among the Pods and the groups of the jobs."""
         numbers = {each.template for job in self.jobs for each in (*job.pods, *job.later)}
         numbers.update(each.template for job in self.jobs for each in job.groups)
         specs = {self.templates[each].spec for each in numbers}
         return max((msgspec.json.decode(each).get("priority") or 0 for each in specs), default=0)
 
-    def _pod_specs(self) -> dict[int, SchedulingSpec]:
+    def _pod_specs_by_template(self) -> dict[int, SchedulingSpec]:
         numbers = sorted({each.template for job in self.jobs for each in (*job.pods, *job.later)})
         read = {
             spec: parse_pod_template_spec(spec) for spec in {self.templates[each].spec for each in numbers}
@@ -221,17 +219,18 @@ class Load(msgspec.Struct, frozen=True, kw_only=True):
         state.gpu_claims.named = self.gpu_resources
         counts = GpuCounts(state)
         of_pod = {
-            n: counts.of_spec(self.templates[n].namespace, spec).own for n, spec in self._pod_specs().items()
+            n: counts.of_spec(self.templates[n].namespace, spec).own
+            for n, spec in self._pod_specs_by_template().items()
         }
         return (sum(of_pod[each.template] * each.count for each in job.pods) for job in self.jobs)
 
-    def jobs_have_gpus(self) -> Iterator[bool]:
+    def has_gpus_per_job(self) -> Iterator[bool]:
         """Yield for each job whether it requests GPUs, if only in its later Pods."""
         whole = tuple(replace(job, pods=(*job.pods, *job.later)) if job.later else job for job in self.jobs)
         return map(bool, replace(self, jobs=whole).gpus_per_job())
 
     def with_speedup(self, factor: int | Fraction) -> "Load":
-        """Jobs arrive, and nodes and queues change, `factor` times as fast. Jobs run as long as before."""
+        """Return a copy in which arrivals and changes come `factor` times as fast; run times stay."""
 
         def scale_time(at: int) -> int:
             return at if at < self.begin_us else self.begin_us + (at - self.begin_us) // factor
@@ -263,13 +262,12 @@ class TemplateIndex(dict[LoadTemplate, int]):
         self._in_order.append(template)
         return self[template]
 
-    def with_deadline(self, number: int, seconds: int) -> int:
-        """The number of a template like that of `number`, with these activeDeadlineSeconds."""
+    def number_with_deadline(self, number: int, seconds: int) -> int:
         template = self._in_order[number]
         spec = {**msgspec.json.decode(template.spec), "activeDeadlineSeconds": seconds}
         return self[replace(template, spec=canonical_json(spec))]
 
-    def without_selector_labels(self, number: int, labels: set[str]) -> int:
+    def number_without_selectors(self, number: int, labels: set[str]) -> int:
         """The number of a template like that of `number`, whose nodeSelector has none of `labels`."""
         spec = msgspec.json.decode((template := self._in_order[number]).spec)
         kept = {
@@ -277,7 +275,7 @@ class TemplateIndex(dict[LoadTemplate, int]):
         }
         return self[replace(template, spec=canonical_json({**spec, "nodeSelector": kept} if kept else spec))]
 
-    def number_of_manifest(
+    def template_number_for(
         self, manifest: Mapping[str, Any], *, without: tuple[str, ...] = (), notes: tuple[str, ...] = ()
     ) -> int:
         """Return the number of `manifest`'s template, `without` some fields, with the annotations `notes`."""
@@ -304,16 +302,16 @@ def load_of_trace(trace: Trace) -> Load:
         run_us, pods = int(min(job.duration_s, job.limit_s or job.duration_s) * SECOND), []
         place = job.namespace, job.queue, job.gpu_models
         groups: tuple[LoadGroup, ...] = ()
-        for count, requests in job.pod_sets:
+        for count, requests in job.pod_counts_and_requests:
             like = (job.is_gang and job.min_count, job.limit_s, job.priority, place, *requests.items())
             if like not in templates_by_key:
                 groups = (
-                    (LoadGroup(templates.number_of_manifest(job.pod_group_manifest())),)
+                    (LoadGroup(templates.template_number_for(job.pod_group_manifest())),)
                     if job.is_gang
                     else ()
                 )
                 templates_by_key[like] = (
-                    templates.number_of_manifest(
+                    templates.template_number_for(
                         job.pod_manifest(job.name, requests), without=("schedulingGroup",)
                     ),
                     groups,
@@ -352,14 +350,14 @@ def drop_jobs_fitting_no_node(load: Load) -> Load:
     """`load` without the jobs that have a Pod which fits no node. Raises CannotPlan if no job is left."""
     manifests = {each.manifest for node in load.nodes for each in node.history or (node,)}
     nodes = [read_node(msgspec.Raw(each)) for each in manifests if each is not None]
-    shapes = load.pod_shapes()
+    shapes = load.pod_shapes_by_template()
     fitting = {shape for shape in set(shapes.values()) if any(fits_if_empty(node, shape) for node in nodes)}
     jobs: dict[bool, list[LoadJob]] = {True: [], False: []}
     for job in load.jobs:
         jobs[job.is_already_running or all(shapes[each.template] in fitting for each in job.pods)].append(job)
     left_out, without_gpus = dict(load.left_out), dict(load.left_out_without_gpus)
     if misfits := jobs[False]:
-        with_gpus = list(compress(misfits, replace(load, jobs=tuple(misfits)).jobs_have_gpus()))
+        with_gpus = list(compress(misfits, replace(load, jobs=tuple(misfits)).has_gpus_per_job()))
         reason = f"fit no node, such as {(with_gpus or misfits)[0].name}"
         left_out[reason], without_gpus[reason] = len(misfits), len(misfits) - len(with_gpus)
     if all(job.is_already_running for job in jobs[True]):

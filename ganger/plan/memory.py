@@ -18,7 +18,7 @@ _CGROUP_LIMIT_FILES: Final = ("/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memor
 
 
 @contextmanager
-def limit_to_free_memory() -> Iterator[None]:
+def limit_process_to_free_memory() -> Iterator[None]:
     """Let this process and its children get a MemoryError where the kernel would kill them."""
     before = resource.getrlimit(resource.RLIMIT_DATA)
     if (free := free_memory_bytes()) is not None:
@@ -32,7 +32,7 @@ def limit_to_free_memory() -> Iterator[None]:
 
 
 def require_memory_for_run(load: Load, nodes: int) -> None:
-    """Raises CannotPlan if a run of `load` with so many `nodes` cannot fit into the free memory."""
+    """Raise CannotPlan if simulating `load` on so many `nodes` needs more memory than is free."""
     pods, free = _peak_pod_count(load), free_memory_bytes()
     if free is not None and (needed := pods * _POD_BYTES + nodes * _NODE_BYTES) > free:
         raise CannotPlan(
@@ -43,16 +43,16 @@ def require_memory_for_run(load: Load, nodes: int) -> None:
 
 def free_memory_bytes() -> int | None:
     """The bytes that this process can still take, by its machine, its container and its ulimit."""
-    machine, own = _read_proc_sizes("meminfo"), _read_proc_sizes("self/status")
-    if "MemAvailable" not in machine or "VmData" not in own:
+    machine, process = _read_proc_sizes("meminfo"), _read_proc_sizes("self/status")
+    if "MemAvailable" not in machine or "VmData" not in process:
         return None
     free = [machine["MemAvailable"] + machine["SwapFree"]]
     for path in _CGROUP_LIMIT_FILES:
         with suppress(OSError, ValueError):  # there is no such file, or it says "max"
-            free.append(int(Path(path).read_text(encoding="ascii")) - own["VmRSS"])
+            free.append(int(Path(path).read_text(encoding="ascii")) - process["VmRSS"])
     for kind, used in _USAGE_FIELD_BY_RLIMIT.items():
         if (most := resource.getrlimit(kind)[0]) != resource.RLIM_INFINITY:
-            free.append(most - own[used])
+            free.append(most - process[used])
     return max(min(free), 0)
 
 

@@ -20,21 +20,21 @@ from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.stored_manifests import read_node
 from ganger.domain.state.totals import is_extended_resource
 from ganger.plan.load import CannotPlan, Load, LoadNode
-from ganger.simulate.traces import ample_cpu_and_memory, node_manifest
+from ganger.simulate.traces import never_limiting_cpu_and_memory, node_manifest
 
 _HOSTNAME: Final = "kubernetes.io/hostname"
 _MAX_KINDS_SHOWN: Final = 8
 
 
 def with_generated_nodes(load: Load, has: Mapping[str, str], most: int | None = None) -> Load:
-    """`load`, which has no nodes, with nodes that each `has` these quantities; others set no limit.
+    """Return `load` with generated nodes that each have the resources `has`; others are ample.
 
     Their number is the first guess of a search: what the busiest time needs if no job waits.
     It is cut to the `most` that any run will have.
     """
     requests = {
         number: {name: int(amount) for name, amount in shape.requests}
-        for number, shape in load.pod_shapes().items()
+        for number, shape in load.pod_shapes_by_template().items()
     }
     count = 1
     for resource, of_node in parse_amounts(has).items():
@@ -47,7 +47,7 @@ def with_generated_nodes(load: Load, has: Mapping[str, str], most: int | None = 
         peak = max(accumulate(changes[at] for at in sorted(changes)), default=0)
         count = max(count, -(-peak // max(of_node, 1)))
     load = replace(load, has_made_nodes=True)
-    allocatable = {**ample_cpu_and_memory(requests.values()), **has}
+    allocatable = {**never_limiting_cpu_and_memory(requests.values()), **has}
     names = (f"node-{number:05}" for number in range(count if most is None else min(count, max(most, 1))))
     return replace(
         load,
@@ -56,7 +56,7 @@ def with_generated_nodes(load: Load, has: Mapping[str, str], most: int | None = 
 
 
 def pool_of_nodes_like(load: Load, like: str | None) -> tuple[int, ...]:
-    """The numbers of the nodes that are like the one with this name. Without a name, all must be alike.
+    """Return the indexes of the nodes that are like the node `like`. Without it, all must be alike.
 
     Nodes are alike if they usually agree in resources, taints, GPU model, and the labels that Pods select.
     Of nodes that came and went, the pool has the first ones: as many as there were at one time.
@@ -64,9 +64,9 @@ def pool_of_nodes_like(load: Load, like: str | None) -> tuple[int, ...]:
     kinds = sorted(_group_nodes_by_kind(load), key=len, reverse=True)
     for kind in kinds:
         if (like is None and len(kinds) == 1) or any(load.nodes[each].name == like for each in kind):
-            return _limit_to_peak_count(load, kind)
+            return _truncate_to_peak_node_count(load, kind)
     some = ", ".join(
-        f"{load.nodes[kind[0]].name} ({len(_limit_to_peak_count(load, kind))} like it)"
+        f"{load.nodes[kind[0]].name} ({len(_truncate_to_peak_node_count(load, kind))} like it)"
         for kind in kinds[:_MAX_KINDS_SHOWN]
     )
     problem = f"there are {len(kinds)} kinds of node" if like is None else f"there is no node {like!r}"
@@ -74,21 +74,23 @@ def pool_of_nodes_like(load: Load, like: str | None) -> tuple[int, ...]:
 
 
 def default_node_pool(load: Load) -> tuple[int, ...]:
-    """The pool of a plan in which no kind varies."""
-    return _limit_to_peak_count(load, range(len(load.nodes)))
+    """Return the node indexes of a plan in which no kind varies: as many as existed at one time."""
+    return _truncate_to_peak_node_count(load, range(len(load.nodes)))
 
 
 def pool_has_node_changes(load: Load, pool: tuple[int, ...]) -> bool:
-    """Whether a node of the kind of `pool` came, went or changed."""
-    return any(load.nodes[each].history for each in _pool_with_later_nodes(load, pool))
+    return any(load.nodes[each].history for each in _all_nodes_of_pool_kind(load, pool))
 
 
-def describe_nodes_column(load: Load, pool: tuple[int, ...]) -> str | None:
-    """Sentences on the column NODES; None if it counts all nodes, and they never change."""
-    sentences, pool_nodes = [], _pool_with_later_nodes(load, pool)
+def nodes_column_footnote(load: Load, pool: tuple[int, ...]) -> str | None:
+    """Explain the table's column NODES; None if it counts all nodes, and they never change."""
+    sentences, pool_nodes = [], _all_nodes_of_pool_kind(load, pool)
     others = [number for number in range(len(load.nodes)) if number not in pool_nodes]
     if others and len(pool) < len(default_node_pool(load)):
-        node, count = load.nodes[pool[0]], count_noun(len(_limit_to_peak_count(load, others)), "other node")
+        node, count = (
+            load.nodes[pool[0]],
+            count_noun(len(_truncate_to_peak_node_count(load, others)), "other node"),
+        )
         model = gpu_model_of(read_node(msgspec.Raw(node.manifest)).labels)
         count = f"up to {count}, as recorded" if any(load.nodes[each].history for each in others) else count
         sentences.append(
@@ -105,7 +107,7 @@ def describe_nodes_column(load: Load, pool: tuple[int, ...]) -> str | None:
 def nodes_for_run(load: Load, pool: tuple[int, ...], count: int) -> list[LoadNode]:
     """Return all nodes, with `count` of `pool`: its first ones, then copies of them in the same racks."""
     kept = set(pool[:count])
-    gone = _pool_with_later_nodes(load, pool) - kept
+    gone = _all_nodes_of_pool_kind(load, pool) - kept
     nodes = [
         replace(node, history=()) if number in kept else node
         for number, node in enumerate(load.nodes)
@@ -118,33 +120,31 @@ def nodes_for_run(load: Load, pool: tuple[int, ...], count: int) -> list[LoadNod
 
 
 def rename_node_manifest(manifest: bytes, name: str) -> bytes:
-    """The manifest of a node, for another node with this name."""
     whole = msgspec.json.decode(manifest)
     labels = {**(whole["metadata"].get("labels") or {}), _HOSTNAME: name}
     return canonical_json({**whole, "metadata": {"name": name, "labels": labels}})
 
 
-def are_twin_nodes(one: NodeFacts, other: NodeFacts) -> bool:
-    """Return True if the nodes differ only in their names."""
+def nodes_differ_only_in_name(one: NodeFacts, other: NodeFacts) -> bool:
     labels = sorted((one.labels.keys() | other.labels.keys()) - {_HOSTNAME})
     return _node_kind_key(one, labels) == _node_kind_key(other, labels)
 
 
 def any_pod_selects_node_name(load: Load) -> bool:
-    terms = (term for shape in load.pod_shapes().values() for term in shape.required or ())
-    return any(term.fields for term in terms) or _HOSTNAME in _selected_label_keys(load)
+    terms = (term for shape in load.pod_shapes_by_template().values() for term in shape.required or ())
+    return any(term.fields for term in terms) or _HOSTNAME in _label_keys_selected_by_pods(load)
 
 
 def _group_nodes_by_kind(load: Load) -> Iterable[list[int]]:
-    selected = sorted({*_selected_label_keys(load), *MODEL_LABELS} - {_HOSTNAME})
+    selected = sorted({*_label_keys_selected_by_pods(load), *MODEL_LABELS} - {_HOSTNAME})
     kinds: dict[Hashable, list[int]] = {}
     for number, node in enumerate(load.nodes):
         kinds.setdefault(_node_kind_key(read_node(msgspec.Raw(node.manifest)), selected), []).append(number)
     return kinds.values()
 
 
-def _selected_label_keys(load: Load) -> Iterator[str]:
-    for shape in set(load.pod_shapes().values()):
+def _label_keys_selected_by_pods(load: Load) -> Iterator[str]:
+    for shape in set(load.pod_shapes_by_template().values()):
         yield from (key for key, _ in shape.node_selector)
         yield from (each.key for term in shape.required or () for each in term.labels)
 
@@ -159,14 +159,14 @@ def _node_kind_key(node: NodeFacts, selected: list[str]) -> Hashable:
     return has.get(CPU), memory_gib, devices, node.taints, node.unschedulable, labels
 
 
-def _pool_with_later_nodes(load: Load, pool: tuple[int, ...]) -> set[int]:
+def _all_nodes_of_pool_kind(load: Load, pool: tuple[int, ...]) -> set[int]:
     """`pool`, and the nodes of its kind that it lacks since they came later."""
     own, kinds = set(pool), _group_nodes_by_kind(load) if any(node.history for node in load.nodes) else ()
     return own.union(*(kind for kind in kinds if not own.isdisjoint(kind)))
 
 
-def _limit_to_peak_count(load: Load, numbers: Sequence[int]) -> tuple[int, ...]:
-    """The first of `numbers`: as many as existed at one time."""
+def _truncate_to_peak_node_count(load: Load, numbers: Sequence[int]) -> tuple[int, ...]:
+    """Return the first of the node indexes `numbers`: as many as ever existed at the same time."""
     more = Counter[int]()
     for node in (load.nodes[each] for each in numbers):
         existed = False

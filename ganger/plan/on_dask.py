@@ -29,7 +29,7 @@ _VERSION_EXPRESSION: Final = (
 
 
 class DaskExecutor(Executor):
-    """Raises CannotPlan if the scheduler at `address` does not answer within `connect_s` seconds."""
+    """An Executor on a Dask cluster. Raises CannotPlan if `address` does not answer in `connect_s`."""
 
     def __init__(self, address: str, connect_s: float) -> None:
         for name in ("distributed", "distributed.client"):  # what matters comes as an exception
@@ -44,7 +44,7 @@ class DaskExecutor(Executor):
         self._executor: Executor = self._client.get_executor()
 
     def submit(self, fn: Callable[..., _T], /, *args: Any, **kwargs: Any) -> Future[_T]:
-        """Raises CannotPlan if the cluster is lost."""
+        """Submit a task that stops when cancelled. Raises CannotPlan if the cluster is lost."""
         if self._client.status != "running":
             raise CannotPlan(self._problem)
         return self._executor.submit(_run_until_cancelled, fn, *args, **kwargs)
@@ -53,7 +53,7 @@ class DaskExecutor(Executor):
     def monitor_cluster(self, version: str) -> Iterator[Executor]:
         """Yield this executor. Raises CannotPlan if the cluster lacks `version` or a worker, or is lost."""
         try:
-            self._require_version(version)
+            self._require_same_ganger_version(version)
             Thread(target=self._close_when_cluster_lost, daemon=True).start()
             yield self
         except KilledWorker as error:
@@ -73,7 +73,7 @@ class DaskExecutor(Executor):
         with self._closing, suppress(TimeoutError):  # a scheduler that is lost does not answer
             self._client.close()
 
-    def _require_version(self, version: str) -> None:
+    def _require_same_ganger_version(self, version: str) -> None:
         workers = self._client.run(eval, _VERSION_EXPRESSION, on_error="return")
         if not workers:
             raise CannotPlan(f"{self._scheduler} has no worker")

@@ -18,16 +18,16 @@ from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.plan.goal import (
     RealAndRunWaits,
     WaitGoal,
-    compare_with_record,
-    decisive_open_wait_jobs,
     fewest_sufficient_nodes,
-    next_node_counts,
+    jobs_whose_unknown_wait_matters,
+    node_counts_to_try_next,
+    recorded_and_simulated_waits,
 )
 from ganger.plan.job_sets import (
     GoalRun,
     JobSets,
     SetWaits,
-    load_with_jobs,
+    load_with_only_jobs,
     split_jobs_for_goal,
     waits_of_job_set,
 )
@@ -35,9 +35,14 @@ from ganger.plan.load import CannotPlan, Load
 from ganger.plan.memory import require_memory_for_run
 from ganger.plan.node_pool import nodes_for_run, pool_has_node_changes
 from ganger.plan.queues.limits import unmodelled_queue_features
-from ganger.plan.run import RunFigures, run_load
-from ganger.plan.verdict import GoalVerdict, goal_doubts, record_comparison_notes, uncounted_job_notes
-from ganger.plan.waits import GroupWaits, OwedNodes, WaitSeconds, summarize_waits, waits_by_group
+from ganger.plan.run import RunFigures, simulate_load
+from ganger.plan.verdict import (
+    GoalVerdict,
+    notes_on_jobs_outside_goal,
+    reasons_to_doubt_node_count,
+    record_comparison_notes,
+)
+from ganger.plan.waits import GroupWaits, PodWaitTracker, WaitSeconds, summarize_waits, waits_by_group
 
 _NEVER_MODELLED: Final = ("people who submit less when the cluster is full", "autoscalers", "failures")
 
@@ -76,10 +81,11 @@ class UnchangedCluster(NamedTuple):
 
 
 class CapacityPlan(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """`runs` are sorted by nodes, policy and queues. `left_out` counts jobs by the reason.
+    """The result of `ganger plan`: its simulations, sorted by nodes, policy and queues, and its verdicts.
 
-    `not_modelled` is what no run knows of. A plan is not `complete` if it was interrupted.
-    `already_running` counts the jobs that ran when the load begins. They use capacity, and have no wait.
+    `left_out` counts jobs by the reason. `not_modelled` is what no run knows of. A plan is not `complete` if
+    it was interrupted. `already_running` counts the jobs that ran when the load begins. They use capacity,
+    and have no wait.
     """
 
     recorded: RecordedWaits | None
@@ -91,7 +97,6 @@ class CapacityPlan(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     already_running: int = 0
 
     def as_json(self, *, with_groups: bool) -> dict[str, Any]:
-        """Return the plan as JSON data. The waits of groups are included only `with_groups`."""
         whole: dict[str, Any] = msgspec.to_builtins(self)
         rows = list(filter(None, (whole["recorded"], *whole["runs"])))
         rows += [row[name] for row in rows for name in ("counted", "elsewhere", "withoutGpus") if name in row]
@@ -102,8 +107,8 @@ class CapacityPlan(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
                 del row["groups"]
         return whole
 
-    def with_counted_job_figures(self) -> "CapacityPlan":
-        """With the figures of the jobs that the goal counts, in place of those of all jobs."""
+    def with_only_goal_job_waits(self) -> "CapacityPlan":
+        """Return a copy whose waits are those of the jobs that the goal counts, not of all jobs."""
         was = self.recorded
         if isinstance(was, GoalRecordedWaits):
             was = RecordedWaits(
@@ -114,7 +119,7 @@ class CapacityPlan(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class _RunResult(NamedTuple):
-    """With a goal, `replayed` compares the run with the record, for each set of jobs that is judged.
+    """A simulation's result. With a goal, `replayed` compares it with the record for each set of jobs.
 
     `open_waits` names the jobs whose unknown waits could make this run miss the goal that it meets.
     """
@@ -124,8 +129,8 @@ class _RunResult(NamedTuple):
     open_waits: tuple[str, ...] = ()
 
 
-class _Variant:
-    """A load as the workers get it, and the results of its runs. It has `sets` if there is a goal."""
+class _QueueVariant:
+    """The load with one set of queues, and the results of its runs. It has `sets` if there is a goal."""
 
     def __init__(self, load: Load, pool: tuple[int, ...], goal: WaitGoal | None) -> None:
         self.load = load
@@ -143,7 +148,7 @@ class _Variant:
 
 
 class CapacityPlanner:
-    """Makes the runs of `load`, in which the number of the nodes in `pool` varies. `policies` are by name.
+    """Simulates `load` under `policies` (by name), varying the number of the nodes in `pool`.
 
     `with_queues` has the load with each set of queues, by the name of the set. Waits are grouped `by` that.
     """
@@ -163,7 +168,7 @@ class CapacityPlanner:
         self._load, self._pool, self._policies, self._by = load, pool, policies, by
         self._executor, self._progress, self._goal = executor, progress, goal
         loads = with_queues or {None: load}
-        self._variants = {name: _Variant(each, pool, goal) for name, each in loads.items()}
+        self._variants = {name: _QueueVariant(each, pool, goal) for name, each in loads.items()}
         self._limits = dict.fromkeys(
             limit for each in loads.values() for limit in unmodelled_queue_features(each)
         )
@@ -174,7 +179,7 @@ class CapacityPlanner:
         """Execute the `wanted` runs, except those that have a result."""
         self._execute_missing_runs(self._variants, wanted)
 
-    def search_node_counts(
+    def search_node_counts_for_goal(
         self, series: Sequence[tuple[str, str | None]], unchanged: UnchangedCluster | None = None
     ) -> None:
         """Make runs until it is known how many nodes meet the goal, for each policy and queues in `series`.
@@ -195,29 +200,31 @@ class CapacityPlanner:
         )
         for_all = self._search_fewest_nodes(variants, series, goal.is_met_by, most)
         # 2. Whether some of the nodes are needed only because of jobs without GPUs.
-        alone = self._nodes_for_gpu_jobs_only(goal, for_all)
+        alone = self._node_counts_for_gpu_jobs_only(goal, for_all)
         # 3. Whether the runs can know.
-        compared = None if unchanged is None else self._compare_with_record(unchanged)
+        compared = None if unchanged is None else self._compare_baseline_with_record(unchanged)
         on_record = list(record_comparison_notes(goal, compared)) if self._load.is_recorded else []
         for each in series:
             policy, queues = each
-            variant, found = variants[queues], for_counted[each] if for_all[each] is None else for_all[each]
+            variant, node_count = (
+                variants[queues],
+                for_counted[each] if for_all[each] is None else for_all[each],
+            )
             assert variant.sets is not None
             runs = variant.runs_by_node_count(policy)
-            last = runs[max(runs) if found is None else found]
+            last = runs[max(runs) if node_count is None else node_count]
             open_waits = variant.results[run_name_of(last)].open_waits
-            doubts = goal_doubts(goal, variant.load, variant.sets, compared or (), open_waits)
-            notes = uncounted_job_notes(
+            doubts = reasons_to_doubt_node_count(goal, variant.load, variant.sets, compared or (), open_waits)
+            notes = notes_on_jobs_outside_goal(
                 goal, variant.sets, last, for_counted=for_counted[each], alone=alone.get(each)
             )
             nodes = None if doubts else for_all[each]
-            estimate = found if nodes is None else None
+            estimate = node_count if nodes is None else None
             self._enough.append(
                 GoalVerdict(policy, nodes, queues, estimate, alone.get(each), doubts, (*notes, *on_record))
             )
 
     def build_plan(self, *, complete: bool = True) -> CapacityPlan:
-        """Return the plan, with the runs that have ended."""
         load = self._load
         runs = (each.run for variant in self._variants.values() for each in variant.results.values())
         sets = None if self._goal is None or not load.is_recorded else split_jobs_for_goal(load, self._pool)
@@ -233,12 +240,12 @@ class CapacityPlanner:
 
     def _search_fewest_nodes(
         self,
-        variants: Mapping[str | None, _Variant],
+        variants: Mapping[str | None, _QueueVariant],
         series: Sequence[tuple[str, str | None]],
         is_met: Callable[[GoalRun], bool],
         most: int,
     ) -> dict[tuple[str, str | None], int | None]:
-        """The nodes for each of `series`, which must have a run; None if not even `most` are enough."""
+        """Return the fewest sufficient nodes for each of `series`, which needs a run; None above `most`."""
 
         def goal_met_by_node_count(policy: str, queues: str | None) -> dict[int, bool]:
             return {nodes: is_met(run) for nodes, run in variants[queues].runs_by_node_count(policy).items()}
@@ -246,26 +253,30 @@ class CapacityPlanner:
         while wanted := [
             RunName(*each, nodes)
             for each in series
-            for nodes in next_node_counts(goal_met_by_node_count(*each), most)
+            for nodes in node_counts_to_try_next(goal_met_by_node_count(*each), most)
         ]:
             self._execute_missing_runs(variants, wanted)
         return {each: fewest_sufficient_nodes(goal_met_by_node_count(*each)) for each in series}
 
-    def _nodes_for_gpu_jobs_only(
-        self, goal: WaitGoal, found: Mapping[tuple[str, str | None], int | None]
+    def _node_counts_for_gpu_jobs_only(
+        self, goal: WaitGoal, node_counts: Mapping[tuple[str, str | None], int | None]
     ) -> dict[tuple[str, str | None], int | None]:
-        """The nodes that would do without the jobs that have no GPUs, where they are fewer than `found`."""
-        variants: dict[str | None, _Variant] = {}
+        """The nodes that would do without the jobs that have no GPUs, where they are fewer than
+        `node_counts`.
+        """
+        variants: dict[str | None, _QueueVariant] = {}
         for queues, variant in self._variants.items():
             if (sets := variant.sets) is not None and sets.counts_gpu_jobs and sets.without_gpus:
-                load = load_with_jobs(variant.load, sorted((*sets.counted, *sets.elsewhere)))
-                variants[queues] = _Variant(load, self._pool, goal)
-        fewer = [RunName(*each, nodes - 1) for each, nodes in found.items() if nodes and each[1] in variants]
+                load = load_with_only_jobs(variant.load, sorted((*sets.counted, *sets.elsewhere)))
+                variants[queues] = _QueueVariant(load, self._pool, goal)
+        fewer = [
+            RunName(*each, nodes - 1) for each, nodes in node_counts.items() if nodes and each[1] in variants
+        ]
         self._execute_missing_runs(variants, fewer)
         series = [name[:2] for name in fewer if goal.is_met_by(variants[name.queues].results[name].run)]
         return self._search_fewest_nodes(variants, series, goal.is_met_by, 0)
 
-    def _compare_with_record(self, unchanged: UnchangedCluster) -> tuple[RealAndRunWaits, ...]:
+    def _compare_baseline_with_record(self, unchanged: UnchangedCluster) -> tuple[RealAndRunWaits, ...]:
         """Compare a run of the `unchanged` cluster with the record. An earlier such run is reused."""
         wanted = RunName("", None, len(self._pool), pool_has_node_changes(unchanged.load, self._pool))
         for variant in self._variants.values():
@@ -273,12 +284,12 @@ class CapacityPlanner:
                 has_its_nodes = (name.nodes, name.as_recorded) == (wanted.nodes, wanted.as_recorded)
                 if has_its_nodes and self._policies[name.policy] == unchanged.config:
                     return result.replayed
-        variant = _Variant(unchanged.load, self._pool, self._goal)
+        variant = _QueueVariant(unchanged.load, self._pool, self._goal)
         self._submit_and_collect([(variant, wanted, unchanged.config)])
         return variant.results[wanted].replayed
 
     def _execute_missing_runs(
-        self, variants: Mapping[str | None, _Variant], wanted: Iterable[RunName]
+        self, variants: Mapping[str | None, _QueueVariant], wanted: Iterable[RunName]
     ) -> None:
         new = {name for name in wanted if name not in variants[name.queues].results}
         in_turn = sorted(new, key=self._run_sort_key)  # the slowest first
@@ -286,7 +297,7 @@ class CapacityPlanner:
             [(variants[name.queues], name, self._policies[name.policy]) for name in in_turn]
         )
 
-    def _submit_and_collect(self, runs: Sequence[tuple[_Variant, RunName, SchedulerConfigured]]) -> None:
+    def _submit_and_collect(self, runs: Sequence[tuple[_QueueVariant, RunName, SchedulerConfigured]]) -> None:
         total, submit = self._done + len(runs), self._executor.submit
         self._progress(self._done, total)
         try:
@@ -334,8 +345,8 @@ def _execute_run(
     gc.set_threshold(50_000)
     load = msgspec.msgpack.decode(zstandard.decompress(packed), type=Load)
     require_memory_for_run(load, len(load.nodes) - len(pool) + name.nodes)
-    ends: list[tuple[Mapping[int, int], OwedNodes]] = []
-    run = run_load(
+    ends: list[tuple[Mapping[int, int], PodWaitTracker]] = []
+    run = simulate_load(
         load,
         load.nodes if name.as_recorded else nodes_for_run(load, pool, name.nodes),
         config,
@@ -356,8 +367,12 @@ def _execute_run(
         without_gpus=of_set(sets.without_gpus),
     )
     judged = (sets.counted, sets.elsewhere) if load.is_recorded else ()
-    compared = (compare_with_record(load, each, waits, by) for each in judged if name.nodes == len(pool))
-    unknown = (decisive_open_wait_jobs(goal, load, each, waits, by) for each in judged if goal.is_met_by(run))
+    compared = (
+        recorded_and_simulated_waits(load, each, waits, by) for each in judged if name.nodes == len(pool)
+    )
+    unknown = (
+        jobs_whose_unknown_wait_matters(goal, load, each, waits, by) for each in judged if goal.is_met_by(run)
+    )
     return _RunResult(run, tuple(compared), tuple(chain.from_iterable(unknown)))
 
 

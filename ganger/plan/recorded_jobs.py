@@ -30,7 +30,7 @@ OMITTED_POD_FIELDS: Final = (
     "workloadRef",
 )
 SEEN_LATE: Final = 5 * SECOND
-"""A creationTimestamp has whole seconds. The log's own time is better, unless a list found the Pod later."""
+"""The delay after its creationTimestamp (whole seconds) from which a Pod counts as found late by a list."""
 _DEFAULT_RUN_TIME_S: Final = 3600
 
 
@@ -80,7 +80,7 @@ class RecordedJobs:
         times: dict[object, list[int]] = {}
         for life in lives:
             if life.bound_us is not None and life.ended_us is not None and not life.is_cut_short:
-                for like in _similarity_keys(life):
+                for like in _similar_pod_keys(life):
                     times.setdefault(like, []).append(life.ended_us - life.bound_us)
         self._medians = {like: median_low(each) for like, each in times.items()}
 
@@ -152,7 +152,7 @@ class RecordedJobs:
             if is_measured and life.bound_us and life.ended_us and run_us and not life.is_cut:
                 # What it was seen to run is not cut short: that includes its stop, and its successors.
                 limit_s = max(limit_s, run_us // SECOND + 1)
-            template = self._templates.with_deadline(template, limit_s)
+            template = self._templates.number_with_deadline(template, limit_s)
         group = numbers[life.groups[-1][0].subject] if life.groups else None
         node, since = (life.pod.node, life.bound_us) if life.was_found and not after_us else (None, None)
         return LoadPods(
@@ -160,19 +160,19 @@ class RecordedJobs:
         )
 
     def _estimate_run_time(self, life: ObservedPodLife) -> int | None:
-        """Return the run time; None: for ever. If unknown, the median of the most similar ended Pods."""
+        """Return a Pod's run time; None: for ever. If unknown, the median of similar ended Pods."""
         if life.pod.run_us is not None:
             return life.pod.run_us
         if life.bound_us is not None and life.ended_us is not None and not life.is_cut:
             return life.ended_us - life.bound_us
         if not life.pod.spec.ends and (life.ended_us is None or life.is_cut):
             return None
-        known = (self._medians[each] for each in _similarity_keys(life) if each in self._medians)
+        known = (self._medians[each] for each in _similar_pod_keys(life) if each in self._medians)
         usual = next(known, _DEFAULT_RUN_TIME_S * SECOND)
         return max(usual, 0 if life.bound_us is None else (life.ended_us or self._end) - life.bound_us)
 
 
-def _similarity_keys(life: ObservedPodLife) -> tuple[object, ...]:
+def _similar_pod_keys(life: ObservedPodLife) -> tuple[object, ...]:
     """Return keys for similar Pods, the closest first: same shape, same GPU requests, any Pod."""
     shape = life.pod.spec.shape
     return shape, filter_gpu_resources(shape.requests), None
@@ -187,7 +187,7 @@ def _was_abandoned_before_start(life: ObservedPodLife, complete: int, row: JobRo
 def _drop_replacement_pods(
     members: list[ObservedPodLife], later: list[ObservedPodLife]
 ) -> list[ObservedPodLife]:
-    """The `later` Pods that replace neither a victim nor a member of their PodGroup.
+    """Return the `later` Pods without those that replace a preempted or ended member.
 
     A replaced member gets the end, or the run time, of its replacement.
     """

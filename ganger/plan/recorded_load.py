@@ -45,7 +45,7 @@ _QUEUE_SYSTEMS: Final = {"kueue.x-k8s.io": "Kueue", "volcano.sh": "Volcano", "ru
 
 
 def read_load_from_store(cluster: Cluster, since: Moment | None, until: Moment | None) -> Load:
-    """The jobs that ran or waited at `since`, and those submitted up to `until`, with their later ends."""
+    """Build a load of the jobs that ran or waited at `since`, or were submitted up to `until`."""
     state = first_state(cluster.log) if since is None else cluster.state_at(since.position)
     reading = LoadBuilder(cluster, state, None if until is None else until.now)
     begin = since.now if since is not None and since.position else state.at
@@ -73,7 +73,7 @@ class LoadBuilder:
         self._has_volumes = self._has_domains = False
         self._with_fractions: set[str] = set()
         self._queues = RecordedQueues(state)
-        self._workloads = RecordedWorkloads(self._tracker, self._templates, self._group_template)
+        self._workloads = RecordedWorkloads(self._tracker, self._templates, self._group_template_number)
         alive = [pod for pod in state.pods.values() if not pod.terminal]
         manifests = cluster.manifests_at([pod.manifest for pod in alive])
         for pod in sorted(alive, key=lambda pod: pod.arrival):
@@ -91,7 +91,9 @@ class LoadBuilder:
                 self._add_pod(state.pods[payload.key], msgspec.json.decode(payload.object), event.at)
             case ev.PodUpdated(key=key, times=times):  # it may have ended while nothing was recorded
                 self._update_pod_life(
-                    key, SeenTime(event.at).best_time(times.finished if times else None), payload.object
+                    key,
+                    SeenTime(event.at).log_or_object_time(times.finished if times else None),
+                    payload.object,
                 )
             case (
                 ev.PodDeleted(key=key) | ev.PodBound(pod=key) | ev.PodPlaced(pod=key) | ev.PodEvicted(pod=key)
@@ -114,7 +116,7 @@ class LoadBuilder:
             f"{pod.namespace}/{owner.get('name')}" if owner["kind"] == "DaemonSet" else pod.key
         )
         life = self._lives[pod.key] = ObservedPodLife(
-            pod, self._template_of(pod, manifest), daemon, pod.node is not None
+            pod, self._pod_template_number(pod, manifest), daemon, pod.node is not None
         )
         if daemon is None:
             self.of_jobs.append(life)
@@ -125,12 +127,12 @@ class LoadBuilder:
             life.ready_us = pod.created_us if pod.created_us < at - SEEN_LATE else at
         self._update_pod_life(pod.key, at)
 
-    def _template_of(self, pod: objects.Pod, manifest: dict[str, Any]) -> int | None:
+    def _pod_template_number(self, pod: objects.Pod, manifest: dict[str, Any]) -> int | None:
         notes = (KAI_PREFERRED, PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY)
         return (
             None
             if pod.spec.entries
-            else self._templates.number_of_manifest(manifest, without=OMITTED_POD_FIELDS, notes=notes)
+            else self._templates.template_number_for(manifest, without=OMITTED_POD_FIELDS, notes=notes)
         )
 
     def _update_pod_life(self, key: str, at: int, manifest: object = None) -> None:
@@ -152,7 +154,7 @@ class LoadBuilder:
             del self._lives[key]
             return
         if life.bound_us is None and isinstance(manifest, msgspec.Raw):  # such as a selector from a queue
-            life.template = self._template_of(pod, msgspec.json.decode(manifest))
+            life.template = self._pod_template_number(pod, msgspec.json.decode(manifest))
         life.pod = pod
         if life.ready_us == LATEST and not pod.spec.gates:
             life.ready_us = at
@@ -163,14 +165,14 @@ class LoadBuilder:
             self._pin_leader_to_domain(life, pod.bound_to)
 
     def _update_job_and_deadline(self, life: ObservedPodLife) -> None:
-        """The job and the deadline can change until the Pod is gone: objects arrive in any order."""
+        """Look up a Pod's job and deadline again: objects arrive in any order, so they can change."""
         life.job = self._tracker.row_id_of(life.pod) or life.job
         life.limit_s = max_run_seconds(self._state, life.pod) or life.limit_s
 
     def _update_pod_groups(self, life: ObservedPodLife, key: str) -> None:
         life.group, chain = key, self._state.chain_to_root(key)
         if chain.root is not None:
-            life.groups = tuple((each, self._group_template(each)) for each in reversed(chain.groups))
+            life.groups = tuple((each, self._group_template_number(each)) for each in reversed(chain.groups))
             if self._state.forest.has_quorum(root := chain.groups[-1]):
                 self._complete.add(root.uid)
             if (followers := chain.groups[0].followers_of(life.pod)) is not None:
@@ -183,14 +185,14 @@ class LoadBuilder:
             manifest = self._cluster.manifest_at(life.pod.manifest)
             selector = {**(manifest["spec"].get("nodeSelector") or {}), key: domain}
             spec = {**manifest["spec"], "nodeSelector": selector}
-            life.template = self._template_of(life.pod, {**manifest, "spec": spec})
+            life.template = self._pod_template_number(life.pod, {**manifest, "spec": spec})
             self._has_domains = True
 
-    def _group_template(self, group: objects.Group) -> int:
+    def _group_template_number(self, group: objects.Group) -> int:
         if group.manifest not in self._group_templates:
             manifest = self._cluster.manifest_at(group.manifest)
             manifest["metadata"].pop("labels", None)
-            self._group_templates[group.manifest] = self._templates.number_of_manifest(
+            self._group_templates[group.manifest] = self._templates.template_number_for(
                 manifest, without=_OMITTED_GROUP_FIELDS, notes=(SYSTEM_ANNOTATION,)
             )
         return self._group_templates[group.manifest]
@@ -212,16 +214,18 @@ class LoadBuilder:
             left_out_without_gpus=without_gpus,
             with_fractions=len(self._with_fractions),
             end_us=self._state.at,
-            limits=tuple(self._limitation_notes()),
-            queues=self._queues.changes(begin),
+            limits=tuple(self._unmodelled_feature_notes()),
+            queues=self._queues.changes_by_time(begin),
             fair_sharing=self._queues.fair_sharing,
             delays=self._workloads.median_delays(),
             gpu_resources=self._state.gpu_claims.named,
         )
 
     def _build_jobs(self, begin: int) -> tuple[list[LoadJob], Counter[str], Counter[str]]:
-        """The jobs in the order of their first Pods, those left out by reason, and those without GPUs."""
-        rows = {row.id: row for row in (*self._tracker.pop_closed_rows()[0], *self._tracker.open_rows())}
+        """Return the jobs, counts of left-out jobs by reason, and those counts for jobs without GPUs."""
+        rows = {
+            row.id: row for row in (*self._tracker.pop_closed_rows()[0], *self._tracker.rows_of_open_jobs())
+        }
         until = LATEST if self._until is None else self._until
         lives_of: dict[str | None, list[ObservedPodLife]] = {}
         for life in self.of_jobs:
@@ -257,7 +261,7 @@ class LoadBuilder:
                 jobs.append(job)
         return jobs, unsure + without_gpus, without_gpus
 
-    def _limitation_notes(self) -> list[str]:
+    def _unmodelled_feature_notes(self) -> list[str]:
         kinds = [kind for kind, some in self._state.read_objects.items() if some and "Queue." in kind]
         systems = sorted(
             {name for end, name in _QUEUE_SYSTEMS.items() if any(kind.endswith(end) for kind in kinds)}
@@ -271,7 +275,7 @@ class LoadBuilder:
         ]
 
 
-def config_of_store(state: State) -> ev.SchedulerConfigured:
+def scheduler_config_of_store(state: State) -> ev.SchedulerConfigured:
     """Return the cluster's configuration for the default scheduler; the defaults if others schedule it."""
     if state.is_observe_only:
         return ev.SchedulerConfigured()
@@ -284,7 +288,7 @@ def config_of_store(state: State) -> ev.SchedulerConfigured:
 
 
 class _NodeVersion(NamedTuple):
-    """A node from the time `at` on, when it had so many `pods`. Without `facts`, it is deleted."""
+    """A version of a node from the time `at` on, with its count of `pods`. No `facts`: deleted."""
 
     at: int
     facts: NodeFacts | None
@@ -293,8 +297,6 @@ class _NodeVersion(NamedTuple):
 
 
 class RecordedNodes:
-    """Tracks the versions and the daemon Pods of the nodes in `state`."""
-
     def __init__(self, state: State) -> None:
         self._state = state
         self._versions: dict[str, list[_NodeVersion]] = {}
@@ -319,7 +321,7 @@ class RecordedNodes:
             versions.append(_NodeVersion(at, facts, record.manifest, pods))
 
     def record_daemon_pod(self, node: str, owner: str, template: int | None) -> None:
-        """`owner` has a Pod of `template` on `node`; with None, it has none there any more."""
+        """Record that the DaemonSet `owner` has a Pod of `template` on `node`; None: no longer."""
         daemons = self._daemons.setdefault(node, {})
         if template is None:
             daemons.pop(owner, None)
@@ -351,7 +353,7 @@ class RecordedNodes:
 def _typical_node_version(versions: list[_NodeVersion], end: int) -> _NodeVersion:
     """The version that lasted longest among those in which the node was in service and had its devices."""
 
-    def rank(version: _NodeVersion, until: int) -> tuple[object, ...]:
+    def typicality_key(version: _NodeVersion, until: int) -> tuple[object, ...]:
         if (facts := version.facts) is None:
             return ()
         in_service = not facts.unschedulable and all(map(is_safe_to_tolerate, facts.taints))
@@ -360,7 +362,7 @@ def _typical_node_version(versions: list[_NodeVersion], end: int) -> _NodeVersio
         return in_service, has_devices, is_wanted, until - version.at
 
     ends = [*(each.at for each in versions[1:]), end]
-    return max(zip(versions, ends, strict=True), key=lambda each: rank(*each))[0]
+    return max(zip(versions, ends, strict=True), key=lambda each: typicality_key(*each))[0]
 
 
 # Kueue's queues in a log, and the labels of namespaces, which queues select.
@@ -394,7 +396,7 @@ class RecordedQueues:
             case _:
                 pass
 
-    def changes(self, begin: int) -> tuple[KueueChange, ...]:
+    def changes_by_time(self, begin: int) -> tuple[KueueChange, ...]:
         """Return the changes by time. An object older than `begin` counts from then, even if listed later."""
         dated = (
             KueueChange(begin if created <= begin else each.at_us, each.kind, each.key, each.manifest)

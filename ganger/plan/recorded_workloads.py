@@ -62,18 +62,20 @@ class RecordedWorkload:
     is_whole_job: bool = True
 
     def update_from_manifest(self, whole: ManifestSection, seen: SeenTime) -> None:
-        """Raises ValueError as a Section does."""
+        """Update the admission, evictions and pauses from a new version. Raises ValueError."""
         names = ("QuotaReserved", "Evicted", "Finished")
         said = (whole.at("status").first_true_condition("", name) for name in names)
-        reserved, evicted, finished = (seen.best_time(each.since or None) if each else None for each in said)
+        reserved, evicted, finished = (
+            seen.log_or_object_time(each.since or None) if each else None for each in said
+        )
         if self.is_running and (evicted or not reserved) and not finished:
             self.evictions.append([evicted or seen.at, LATEST])
         self.is_running = bool(reserved and not evicted)
         self.admitted, self.finished = self.admitted or reserved, self.finished or finished
         if self.is_running or not reserved:
-            _close_last_period(self.evictions, seen.at)
+            _set_end_of_last_period(self.evictions, seen.at)
         if whole.at("spec").fields.get("active", True) and not admission_gate_annotation(whole):
-            _close_last_period(self.pauses, seen.at)
+            _set_end_of_last_period(self.pauses, seen.at)
         elif not self.is_paused:
             self.pauses.append([seen.at, LATEST])
 
@@ -109,20 +111,20 @@ class RecordedWorkloads:
         if isinstance(payload, ev.ObjectObserved) and payload.kind == _KIND:
             self._update_workload(self._state.read_objects[_KIND][payload.key])
 
-    def _update_workload(self, found: ReadObject) -> None:
-        whole, seen = ManifestSection(found.manifest), SeenTime(self._state.at)
-        name = f"{found.key}/{found.arrival}"
+    def _update_workload(self, observed: ReadObject) -> None:
+        whole, seen = ManifestSection(observed.manifest), SeenTime(self._state.at)
+        name = f"{observed.key}/{observed.arrival}"
         with suppress(ValueError):  # `workloads_by_job` reports a Workload that cannot be read
             if name not in self._all:
                 self._all[name] = RecordedWorkload(
-                    found, seen.best_time(whole.at("metadata").time("creationTimestamp"))
+                    observed, seen.log_or_object_time(whole.at("metadata").time("creationTimestamp"))
                 )
             queued = self._all[name]
-            queued.found = queued.found if queued.admitted else found
-            self._update_job_and_group(queued)
+            queued.found = queued.found if queued.admitted else observed
+            self._link_to_job_and_group(queued)
             queued.update_from_manifest(whole, seen)
 
-    def _update_job_and_group(self, queued: RecordedWorkload) -> None:
+    def _link_to_job_and_group(self, queued: RecordedWorkload) -> None:
         key, groups = queued.found.key, self._state.groups
         group = groups.get(suffixed_gang_key(key, "Kueue")) or groups.get(key)
         if group is not None and group.uid == queued.found.uid:
@@ -135,16 +137,16 @@ class RecordedWorkloads:
         """Return the Workloads of each row, with their Pods. Call it last: it changes the State."""
         self._state.read_objects[_KIND] = {name: each.found for name, each in self._all.items()}
         self._reading = ParsedKueueObjects(self._state)
-        found: dict[str | None, list[RecordedWorkload]] = {}
+        by_job: dict[str | None, list[RecordedWorkload]] = {}
         for name, queued in sorted(self._all.items(), key=lambda each: each[1].created):
-            self._update_job_and_group(queued)
+            self._link_to_job_and_group(queued)
             if name in self._reading.stored:
-                found.setdefault(queued.job, []).append(queued)
+                by_job.setdefault(queued.job, []).append(queued)
             else:
                 self.limits.add("Workloads that cannot be read: their jobs need no quota")
-        for job, some in found.items():
-            found[job] = self._assign_pods_to_workloads(some, lives_of.get(job, []) if job else [])
-        return found
+        for job, some in by_job.items():
+            by_job[job] = self._assign_pods_to_workloads(some, lives_of.get(job, []) if job else [])
+        return by_job
 
     def _assign_pods_to_workloads(
         self, some: list[RecordedWorkload], lives: list[ObservedPodLife]
@@ -172,7 +174,7 @@ class RecordedWorkloads:
     def build_job(
         self, queued: RecordedWorkload, row: JobRow, recorded: RecordedJobs, labels: set[str]
     ) -> LoadJob | str:
-        """The job, or why it is left out. `labels` are those that Kueue adds to node selectors."""
+        """Build a Workload's job, or return why it is left out. `labels`: those Kueue adds to selectors."""
         workload, begin = self._reading.objects.workloads[_workload_id(queued)], recorded.begin
         counts = workload.reservation.counts if workload.reservation else {}
         sets = tuple(replace(each, count=counts.get(each.name, each.count)) for each in workload.pod_sets)
@@ -191,7 +193,7 @@ class RecordedWorkloads:
         added = labels.difference(*(each.node_selector for each in sets))
         for life in lives:
             assert life.template is not None
-            life.template = self._templates.without_selector_labels(life.template, added)
+            life.template = self._templates.number_without_selectors(life.template, added)
         bound = _time_of_nth_binding(lives, min(row.needs, len(lives))) if queued.evictions else row.bound
         # A Pod that got its node early has waited for the others, unless one ended before all had nodes.
         together = all((life.ended_us or LATEST) > (bound or 0) for life in lives)
@@ -249,7 +251,7 @@ class RecordedWorkloads:
             spec |= {"priority": priority.value} if priority else {}
             labels = {**made.get("metadata", {}).get("labels", {}), "kueue.x-k8s.io/podset": pods.name}
             metadata = {"namespace": workload.namespace, "labels": labels}
-            template = self._templates.number_of_manifest(
+            template = self._templates.template_number_for(
                 {"metadata": metadata, "spec": spec}, without=OMITTED_POD_FIELDS
             )
             at = queued.created
@@ -264,22 +266,22 @@ class RecordedWorkloads:
     def _measure_delays(
         self, queued: RecordedWorkload, row: JobRow, job: LoadJob, lives: list[ObservedPodLife]
     ) -> dict[str, int]:
-        """The delays of one job, by their names in `KueueDelays`. They also count for the medians."""
-        own, ended = (
+        """Return one job's delays by their names in `KueueDelays`, and add them to the samples."""
+        delays, ended = (
             {"admit_us": queued.created - row.created},
             max(life.ended_us or LATEST for life in lives),
         )
         if queued.admitted and not queued.evictions:
-            own["create_us"] = max(job.submitted_us - queued.admitted, 0)
+            delays["create_us"] = max(job.submitted_us - queued.admitted, 0)
         if queued.finished and ended < LATEST:
-            own["release_us"] = max(queued.finished - ended, 0)
-        for name, delay in own.items():
+            delays["release_us"] = max(queued.finished - ended, 0)
+        for name, delay in delays.items():
             self._samples[name].append(delay)
         self._samples["evict_us"] += (free - start for start, free in queued.evictions if free < LATEST)
-        return own
+        return delays
 
     def median_delays(self) -> KueueDelays:
-        """The medians of the jobs so far. If none was evicted, that takes as long as the end of a job."""
+        """Return the median delays of Kueue's steps. Without evictions, one takes as long as a release."""
         known = {name: max(median_low(each), 0) for name, each in self._samples.items() if each}
         return KueueDelays(**{"evict_us": known.get("release_us", 0), **known}, requeue_us=_REQUEUE_US)
 
@@ -288,7 +290,7 @@ def _workload_id(queued: RecordedWorkload) -> str:
     return f"{queued.found.key}/{queued.found.arrival}"
 
 
-def _close_last_period(periods: list[list[int]], at: int) -> None:
+def _set_end_of_last_period(periods: list[list[int]], at: int) -> None:
     if periods:
         periods[-1][1] = min(periods[-1][1], at)
 

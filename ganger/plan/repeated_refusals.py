@@ -9,7 +9,7 @@ So an entity is only moved in the queue (`simulate_repeated_refusal`) if both of
 - It lacks room even if it preempts all that it may (`CapacityBound`). Other filters can only take room away.
 - A refusal would be the only effect of the attempt (`_can_only_be_refused`).
 
-Equal entities are moved together (`EqualEntities`). Every other attempt is made.
+Equal entities are moved together (`EqualEntityBuckets`). Every other attempt is made.
 A test compares the bindings with those of the plain Worker.
 """
 
@@ -42,11 +42,11 @@ from ganger.store.fair_lock import FairLock
 from ganger.worker.batch import Batch
 from ganger.worker.clocks import Clock
 from ganger.worker.cluster import random_uid
-from ganger.worker.cycle_worker import VIRTUAL_TIME_LIMITS, Limits, Listener, Worker, earliest
+from ganger.worker.cycle_worker import VIRTUAL_TIME_LIMITS, Limits, Listener, Worker, earliest_time
 
 
 class UnloggedCluster:
-    """A `Schedulable` in memory. `manifests` has those that its owner stores, by their positions.
+    """An in-memory cluster without an event log. `manifests` has what its owner stores, by position.
 
     `before_fold` gets each batch before the State does.
     """
@@ -110,7 +110,7 @@ _POD_GROUP_EVENTS: Final = (ev.PodGroupAdded, ev.PodGroupUpdated, ev.PodGroupDel
 
 
 class CertainRefusal(NamedTuple):
-    """`entity` gets no nodes for its pending `pods`."""
+    """A scheduling attempt that is known to fail: `entity` gets no nodes for its pending `pods`."""
 
     entity: Entity
     asks: RefusedRequest
@@ -127,8 +127,8 @@ class _Bucket:
     counted: dict[str, int] = field(default_factory=dict)
 
 
-class EqualEntities:
-    """The buckets of equal entities in `state`.
+class EqualEntityBuckets:
+    """Buckets of equal refused Pods or groups, of which only the first stays in the scheduling queue.
 
     `requeue_affected` must see all events before they are folded.
     """
@@ -139,18 +139,17 @@ class EqualEntities:
         self._last: CertainRefusal | None = None
         """The first of the entities that were refused last."""
 
-    def represents_bucket(self, entity: Entity) -> bool:
-        """Whether `entity` of the queue stands for others."""
+    def is_head_of_bucket(self, entity: Entity) -> bool:
         return entity.name in self._line_of
 
-    def refuse(self, refused: CertainRefusal, now: int, is_calm: Callable[[], bool]) -> int:
+    def refuse_without_attempt(self, refused: CertainRefusal, now: int, is_calm: Callable[[], bool]) -> int:
         """Repeat the refusal of a due entity, if possible with its bucket. Return how many were refused.
 
         `is_calm` returns whether nothing but decisions would happen at `now`.
         """
         entity, asks, pods = refused
         bucket = self._line_of.get(entity.name)
-        if bucket is not None and not (is_calm() and self._is_bucket_due_in_a_row(bucket, now)):
+        if bucket is not None and not (is_calm() and self._pop_head_and_check_all_next(bucket, now)):
             self.detach_from_bucket(entity)
             bucket = None
         simulate_repeated_refusal(self._state, entity, pods, asks, now)
@@ -165,19 +164,18 @@ class EqualEntities:
         return count
 
     def detach_from_bucket(self, entity: Entity) -> None:
-        """Let `entity`, which is in the queue, stand for itself alone."""
+        """Take a bucket's first entity out of it, and put the second into the queue in its place."""
         if (bucket := self._line_of.get(entity.name)) is None:
             return
-        self._state.queue.put(self._sync_entity_fields(bucket, bucket.entities[1]), bucket.asks)
+        self._state.queue.put(self._copy_queue_state_from_head(bucket, bucket.entities[1]), bucket.asks)
         del self._line_of[entity.name], bucket.counted[bucket.entities.popleft().name]
         if len(bucket.entities) == 1:
             del self._line_of[bucket.entities[0].name]
 
     def requeue_affected(self, payloads: Sequence[ev.Payload]) -> None:
-        """Return to the queue the entities that `payloads` could concern."""
         self._last = None
         for payload in payloads if self._line_of else ():
-            if (name := _entity_affected_by(payload)) is None:
+            if (name := _sole_entity_affected_by(payload)) is None:
                 self.requeue_all()
             elif name in self._line_of:
                 self._requeue_bucket(self._line_of[name])
@@ -191,7 +189,7 @@ class EqualEntities:
         while len(bucket.entities) > 1:
             self.detach_from_bucket(bucket.entities[0])
 
-    def _sync_entity_fields(self, bucket: _Bucket, entity: Entity) -> Entity:
+    def _copy_queue_state_from_head(self, bucket: _Bucket, entity: Entity) -> Entity:
         """`entity`, with the fields that it would have if it had stayed in the queue."""
         state, first = self._state, bucket.entities[0]
         missed, bucket.counted[entity.name] = bucket.times - bucket.counted[entity.name], bucket.times
@@ -203,9 +201,9 @@ class EqualEntities:
         entity.wakes_on, entity.woken = first.wakes_on, first.woken
         return entity
 
-    def _is_bucket_due_in_a_row(self, bucket: _Bucket, now: int) -> bool:
+    def _pop_head_and_check_all_next(self, bucket: _Bucket, now: int) -> bool:
         """Whether no other entity is due before the bucket's last. Drops its first from the queue."""
-        queue, last = self._state.queue, self._sync_entity_fields(bucket, bucket.entities[-1])
+        queue, last = self._state.queue, self._copy_queue_state_from_head(bucket, bucket.entities[-1])
         queue.drop(bucket.entities[0].name)
 
         def queue_order_key(entity: Entity) -> tuple[Any, ...]:
@@ -230,7 +228,7 @@ class EqualEntities:
         )
 
     def _may_join_a_bucket(self, entity: Entity, asks: RefusedRequest) -> bool:
-        """Only a Pod or a PodGroup may, and only once its backoff has stopped growing."""
+        """Whether `entity` is a Pod or a PodGroup whose backoff has stopped growing."""
         config = self._state.config
         now, later = (
             backoff_us(count, asks.pods, initial=config.initial_backoff_us, longest=config.max_backoff_us)
@@ -246,7 +244,7 @@ class EqualEntities:
         self._state.queue.drop(entity.name)
         shorter, longer = (back, front) if len(back.entities) <= len(front.entities) else (front, back)
         for each in shorter.entities:
-            self._line_of[self._sync_entity_fields(shorter, each).name] = longer
+            self._line_of[self._copy_queue_state_from_head(shorter, each).name] = longer
             longer.counted[each.name] = longer.times
         if longer is front:
             front.entities.extend(back.entities)
@@ -259,11 +257,11 @@ class EqualEntities:
 
 
 def _share_one_peer_key(pods: Sequence[Pod]) -> bool:
-    """The one input of `change_kind_to_wake_on` that `RefusedRequest` leaves out."""
+    """Whether the Pods have equal `peer` keys, which `RefusedRequest` does not record."""
     return len({pod.spec.peer for pod in pods}) <= 1
 
 
-def _entity_affected_by(payload: ev.Payload) -> str | None:
+def _sole_entity_affected_by(payload: ev.Payload) -> str | None:
     """The only Pod or PodGroup in the queue that `payload` can change; None if it may change any."""
     match payload:
         case ev.PodAdded() | ev.PodUpdated() | ev.PodDeleted():
@@ -295,12 +293,11 @@ class SkippingWorker(Worker):
         has_writes: Callable[[], bool] = lambda: False,
     ) -> None:
         super().__init__(cluster, limits=limits, pod_gc=False)
-        self.equal = EqualEntities(cluster.state)
+        self.equal = EqualEntityBuckets(cluster.state)
         self._has_writes = has_writes
         cluster.before_fold = self.equal.requeue_affected
 
-    def next_kubelet_due(self) -> int | None:
-        """When a Pod next starts or ends."""
+    def next_pod_start_or_end_time(self) -> int | None:
         return self._kubelet.next_due(self.cluster.state)
 
     def start_pod_without_event(self, pod: Pod, highest_priority: int) -> None:
@@ -319,7 +316,7 @@ class SkippingWorker(Worker):
             self._kubelet.plan_transition(state, pod.key)
 
     def _decide_under_policy(self, state: State, now: int) -> bool:
-        """As `Worker.decide_due`, but it looks for no decision where there can be none."""
+        """Make the due decisions under a policy, without looking for one where there can be none."""
         if self._idle == (state.position, now) or not (state.queue.entities or state.gpu.holds):
             return False
         decision = decide(state, now)
@@ -335,7 +332,7 @@ class SkippingWorker(Worker):
         self._idle = state.position, now
         return True
 
-    def decide_due(self) -> bool:
+    def schedule_due_entities(self) -> bool:
         """Make the due decisions. Nodes act between two runs of them, so stop exactly where Worker does."""
         state, now = self.cluster.state, self.cluster.clock.now()
         if state.policy is not None:
@@ -343,31 +340,31 @@ class SkippingWorker(Worker):
         entity = state.queue.next_entity_to_try(now)
         if entity is None:
             return False
-        several_due = state.queue.has_several_due or self.equal.represents_bucket(entity)
+        several_due = state.queue.has_several_due or self.equal.is_head_of_bucket(entity)
         decisions, events = self.limits.decisions if several_due else 1, self.limits.events
-        may_fit = _cached_may_fit(state)
+        may_fit = _cached_may_fit_function(state)
         while entity is not None:
-            if (refused := _certain_refusal(state, entity, may_fit)) is not None:
-                count = self.equal.refuse(refused, now, self._has_only_decisions_due)
+            if (refused := _find_certain_refusal(state, entity, may_fit)) is not None:
+                count = self.equal.refuse_without_attempt(refused, now, self._has_only_decisions_due)
                 self.skipped, self.skipped_at = self.skipped + count, now
-                decisions, events = self._budget_left_after(count, decisions, events)
+                decisions, events = self._limits_left_after_refusals(count, decisions, events)
             else:
                 self.equal.detach_from_bucket(entity)
                 decision = decide_for(state, entity, now)
                 decisions, events = decisions - 1, events - len(self.cluster.commit(decision))
                 if decision.victims:
                     break
-                may_fit = _cached_may_fit(state)
+                may_fit = _cached_may_fit_function(state)
             entity = state.queue.next_entity_to_try(now) if decisions > 0 and events > 0 else None
         return True
 
     def _has_only_decisions_due(self) -> bool:
         """Whether nothing would happen between this run of decisions and the next."""
-        due = earliest(self.next_kubelet_due(), next_bind_deadline(self.cluster.state))
+        due = earliest_time(self.next_pod_start_or_end_time(), next_bind_deadline(self.cluster.state))
         is_due = due is not None and due <= self.cluster.clock.now()
         return not (is_due or self._controllers.has_work or self._has_writes())
 
-    def _budget_left_after(self, refusals: int, decisions: int, events: int) -> tuple[int, int]:
+    def _limits_left_after_refusals(self, refusals: int, decisions: int, events: int) -> tuple[int, int]:
         """The decisions and events that a run has left after `refusals`, which may span several runs."""
         if (beyond := refusals - min(decisions, events)) <= 0:
             return decisions - refusals, events - refusals
@@ -375,14 +372,14 @@ class SkippingWorker(Worker):
         return self.limits.decisions - in_last_run, self.limits.events - in_last_run
 
 
-def _cached_may_fit(state: State) -> Callable[[Demand], bool]:
+def _cached_may_fit_function(state: State) -> Callable[[Demand], bool]:
     """Return `CapacityBound.may_fit`, cached until a node or a Pod on a node changes."""
     return state.cached(
-        _cached_may_fit, tuple(state.queue.last_changes), lambda: cache(CapacityBound(state).may_fit)
+        _cached_may_fit_function, tuple(state.queue.last_changes), lambda: cache(CapacityBound(state).may_fit)
     )
 
 
-def _certain_refusal(
+def _find_certain_refusal(
     state: State, entity: Entity, may_fit: Callable[[Demand], bool]
 ) -> CertainRefusal | None:
     """The refusal that an attempt of `entity` would repeat; None if that takes an attempt."""

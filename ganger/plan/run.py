@@ -15,20 +15,27 @@ from ganger.domain.state.stored_manifests import parse_pod_template_spec
 from ganger.plan.changing_nodes import ChangingNodes
 from ganger.plan.load import Load, LoadJob, LoadNode, LoadPods
 from ganger.plan.queues.jobs import ungroup_kueue_gangs
-from ganger.plan.queues.kueue import KueueGate, was_admitted
+from ganger.plan.queues.kueue import KueueGate, has_pods_on_nodes
 from ganger.plan.repeated_refusals import SkippingWorker, UnloggedCluster
 from ganger.plan.run_objects import (
     RunObjects,
     manifest_of_victim,
-    name_in_run,
     pod_deleted_event,
     pod_started_event,
+    unique_object_name,
 )
-from ganger.plan.waits import GroupWaits, OwedNodes, PodWaits, WaitSeconds, summarize_waits, waits_by_group
+from ganger.plan.waits import (
+    GroupWaits,
+    PodWaits,
+    PodWaitTracker,
+    WaitSeconds,
+    summarize_waits,
+    waits_by_group,
+)
 from ganger.plan.withdrawals import Withdrawals, Withdrawn
 from ganger.simulate.job_controller import JobController, SimulatedJob
 from ganger.worker.clocks import VirtualClock
-from ganger.worker.cycle_worker import earliest
+from ganger.worker.cycle_worker import earliest_time
 
 
 class RunFigures(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
@@ -54,7 +61,7 @@ class RunFigures(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     nodes_as_recorded: bool = False
 
 
-def run_load(
+def simulate_load(
     load: Load,
     nodes: Sequence[LoadNode],
     config: ev.SchedulerConfigured,
@@ -62,7 +69,7 @@ def run_load(
     policy: str,
     count: int,
     by: str = "queue",
-    on_end: Callable[[Mapping[int, int], OwedNodes], None] = lambda _waits, _owed: None,
+    on_end: Callable[[Mapping[int, int], PodWaitTracker], None] = lambda _waits, _owed: None,
 ) -> RunFigures:
     """Simulate `load` on `nodes`. `policy` and `count` only label the result; `by` groups its waits.
 
@@ -71,7 +78,7 @@ def run_load(
     load = load if config.gpu is not None else ungroup_kueue_gangs(load)
     running = RunController(load, nodes, config)
     for number, job in sorted(
-        enumerate(map(_with_arrival_time, load.jobs)), key=lambda each: each[1].submitted_us
+        enumerate(map(_with_submission_at_creation, load.jobs)), key=lambda each: each[1].submitted_us
     ):
         # Nothing is decided before the Pods that are in place have taken their nodes.
         if job.submitted_us > load.begin_us or (
@@ -100,9 +107,9 @@ def run_load(
     )
 
 
-def _with_arrival_time(job: LoadJob) -> LoadJob:
+def _with_submission_at_creation(job: LoadJob) -> LoadJob:
     """Return `job`, submitted at its creation if Kueue has yet to admit it."""
-    if job.workload is None or was_admitted(job):
+    if job.workload is None or has_pods_on_nodes(job):
         return job
     return msgspec.structs.replace(job, submitted_us=job.created_us)
 
@@ -141,7 +148,7 @@ class RunController(JobController[_ActiveJob]):
         super().__init__(self._skipping, clock)
         self.waits: dict[int, int] = {}
         self.preemptions = 0
-        self.owed, self.withdrawals = OwedNodes(), Withdrawals()
+        self.owed, self.withdrawals = PodWaitTracker(), Withdrawals()
         self._state, self._begin_us = cluster.state, load.begin_us
         self._admissions = KueueGate(load)
         self._objects = RunObjects(self._admissions.templates)
@@ -170,12 +177,12 @@ class RunController(JobController[_ActiveJob]):
         if job.is_already_running:
             active.was_in_place = True
             self.owed.mark_job_started(number, now)
-            self._on_job_got_nodes(active)
+            self._end_wait_and_plan_later_pods(active)
         if job.deleted_after_us is not None:
             self.withdrawals.schedule_deletion(number, job.submitted_us + job.deleted_after_us)
         if not self._admissions.submit_job(job, number):
             self._create_job_objects(active)
-            if job.workload is not None and was_admitted(job):
+            if job.workload is not None and has_pods_on_nodes(job):
                 self._admissions.reclaim_quota(number, active.left, now)
 
     def finish(self) -> int:
@@ -191,29 +198,32 @@ class RunController(JobController[_ActiveJob]):
         now = self._clock.now()
         while True:
             self._nodes.apply_due_changes(now)
-            for number in self.withdrawals.take_due(now):
-                self._withdraw_job(number)
+            for number in self.withdrawals.pop_jobs_due_for_deletion(now):
+                self._delete_abandoned_job(number)
             if (due := self._admissions.next_due()) is not None and due <= now:
                 self._apply_kueue_decisions()
             while self._worker.step():
-                self._append_follow_ups()
+                self._append_follow_up_events()
             self._nodes.delete_drained_nodes()
             if self._later and self._later[0][0] <= now:
                 self._add_later_pods()
                 continue
             later = self._later[0][0] if self._later else None
-            due = earliest(
-                later, self._nodes.next_due(), self.withdrawals.next_due(), self._admissions.next_due()
+            due = earliest_time(
+                later,
+                self._nodes.next_change_time(),
+                self.withdrawals.next_deletion_time(),
+                self._admissions.next_due(),
             )
-            if due is not None or not self._is_stuck_without_nodes():
-                return earliest(due, self._worker.next_due())
+            if due is not None or not self._is_stuck_for_removed_nodes():
+                return earliest_time(due, self._worker.next_due())
             self._nodes.restore_all_nodes()
 
-    def _is_stuck_without_nodes(self) -> bool:
+    def _is_stuck_for_removed_nodes(self) -> bool:
         """Whether nothing will come or end any more, while Pods wait that had a node in the record."""
         if (
             not (self._all_have_come and self._nodes.can_come_back)
-            or self._skipping.next_kubelet_due() is not None
+            or self._skipping.next_pod_start_or_end_time() is not None
         ):
             return False
         return bool(self.owed) and self._state.queue.next_due_time() is None
@@ -221,8 +231,8 @@ class RunController(JobController[_ActiveJob]):
     def _has_pending_writes(self) -> bool:
         return bool(self._victims or self._next or self._shrunk)
 
-    def _append_follow_ups(self) -> None:
-        super()._append_follow_ups()
+    def _append_follow_up_events(self) -> None:
+        super()._append_follow_up_events()
         if self._next:
             payloads, self._next = self._next, []
             self._cluster.append(payloads)
@@ -231,8 +241,8 @@ class RunController(JobController[_ActiveJob]):
             self._admissions.reclaim_quota(number, active.left, self._clock.now())
 
     def _apply_kueue_decisions(self) -> None:
-        self._worker.let_nodes_act()  # a job that ends now is no victim
-        self._append_follow_ups()
+        self._worker.run_kubelets_and_controllers()  # a job that ends now is no victim
+        self._append_follow_up_events()
         for number, admitted in self._admissions.advance_to(self._clock.now()):
             active = self._active[number]
             if admitted is None:
@@ -255,7 +265,7 @@ class RunController(JobController[_ActiveJob]):
                 payloads = []
         self._cluster.append(payloads)
 
-    def _on_job_got_nodes(self, active: _ActiveJob) -> None:
+    def _end_wait_and_plan_later_pods(self, active: _ActiveJob) -> None:
         active.is_gathering, now = False, self._clock.now()
         self.owed.end_pod_wait(active.number, now)
         for index, pods in enumerate(active.job.later):
@@ -276,9 +286,9 @@ class RunController(JobController[_ActiveJob]):
         active.needs = active.job.needs or sum(each.count for each in active.job.pods)
         active.is_gathering = True
         active.add_pods_on_nodes(-active.on_nodes, now)
-        self._append_follow_ups()
+        self._append_follow_up_events()
 
-    def _withdraw_job(self, number: int) -> None:
+    def _delete_abandoned_job(self, number: int) -> None:
         if (active := self._active.get(number)) is None:
             return
         if number not in self.waits:
@@ -286,7 +296,7 @@ class RunController(JobController[_ActiveJob]):
         for key in (number, *active.pods):
             self.owed.discard_pod_wait(key)
         self._end_job(active)
-        self._append_follow_ups()
+        self._append_follow_up_events()
 
     def _end_job(self, active: _ActiveJob) -> None:
         del self._active[active.number]
@@ -294,7 +304,6 @@ class RunController(JobController[_ActiveJob]):
         self._delete_job_objects(active)
 
     def _delete_job_objects(self, active: _ActiveJob) -> None:
-        """Delete the Pods of the job, also the later ones, and its groups."""
         if active.left and active.job.later:
             self._later = [each for each in self._later if each[-1] is not active]
             heapify(self._later)
@@ -313,16 +322,18 @@ class RunController(JobController[_ActiveJob]):
 
     def _new_pod_event(self, active: _ActiveJob, pods: LoadPods, name: str | None = None) -> ev.PodAdded:
         group = None if pods.group is None else f"{active.job.namespace}/{active.groups[pods.group]}"
-        node = pods.node if pods.node is not None and self._can_stay_on_node(pods.node, pods) else None
+        node = pods.node if pods.node is not None and self._can_use_recorded_node(pods.node, pods) else None
         now = self._clock.now()
-        name = name or name_in_run(active.job, active.number, len(active.pods), is_member=group is not None)
+        name = name or unique_object_name(
+            active.job, active.number, len(active.pods), is_member=group is not None
+        )
         added = self._objects.pod_added_event(name, pods, group, node, now)
         self._job_of[added.key], active.pods[added.key] = active, pods
         if node is None and (pods.had_node or pods.node is not None):
             self.owed.begin_pod_wait(added.key, active.number, now)
         return added
 
-    def _can_stay_on_node(self, node: str, pods: LoadPods) -> bool:
+    def _can_use_recorded_node(self, node: str, pods: LoadPods) -> bool:
         """Whether the run has `node`, and has not given away the capacity for one of `pods`."""
         nodes = self._state.nodes
         if node not in self._chosen or node not in nodes:
@@ -349,14 +360,14 @@ class RunController(JobController[_ActiveJob]):
         if not job.is_gathering:
             return
         if job.job.workload is not None and job.job.workload.starts_together:
-            self._sync_run_time_start(job, key)
+            self._delay_run_time_until_gang_bound(job, key)
         if job.on_nodes >= job.needs:
             if job.number not in self.waits and not job.was_in_place:
                 self.waits[job.number] = sum(job.life.wait_durations(now))
                 self.owed.mark_job_started(job.number, now)
-            self._on_job_got_nodes(job)
+            self._end_wait_and_plan_later_pods(job)
 
-    def _sync_run_time_start(self, active: _ActiveJob, key: str) -> None:
+    def _delay_run_time_until_gang_bound(self, active: _ActiveJob, key: str) -> None:
         """Let the run time of the bound Pod `key` begin only when its job has all needed nodes."""
         state, now = self._state, self._clock.now()
         if active.on_nodes < active.needs:

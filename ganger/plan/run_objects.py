@@ -29,11 +29,11 @@ class RunObjects:
         """How many jobs in the State have each group, by its name."""
 
     def add_groups(self, job: LoadJob, number: int) -> tuple[list[str], list[ev.Payload]]:
-        """The names of the job's groups, and the events for those that are new."""
+        """Register the job's groups. Return their names, and the creation events of the new ones."""
         names: list[str] = []
         payloads: list[ev.Payload] = []
         for index, group in enumerate(job.groups):
-            name = name_in_run(job, number, index)
+            name = unique_object_name(job, number, index)
             names.append(name := name if group.uid is None else self._group_names.setdefault(group.uid, name))
             self._jobs_in[name] += 1
             if self._jobs_in[name] > 1:
@@ -47,7 +47,7 @@ class RunObjects:
         return names, payloads
 
     def delete_groups(self, job: LoadJob, names: list[str]) -> Iterator[ev.Payload]:
-        """`names` are from `add_groups`, or empty if the job has no groups in the State."""
+        """Yield deletions for the groups that no other job shares. `names` are from `add_groups`."""
         for name, group in reversed(list(zip(names, job.groups, strict=False))):
             self._jobs_in[name] -= 1
             if not self._jobs_in[name]:
@@ -74,7 +74,7 @@ class RunObjects:
         return self.pod_added_event(f"daemon-{next(self._uids)}", LoadPods(template), None, node, now)
 
 
-def name_in_run(job: LoadJob, number: int, index: int, *, is_member: bool = False) -> str:
+def unique_object_name(job: LoadJob, number: int, index: int, *, is_member: bool = False) -> str:
     """A unique name for a group or a Pod. It sorts like the name in `simulate`, as names decide ties."""
     name = job.name.rpartition("/")[2]
     return f"{name}-{index} {number}" if is_member else f"{name} {number}-{index}"

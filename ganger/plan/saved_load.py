@@ -33,7 +33,7 @@ _WITHOUT_PODS_NOTE: Final = "the wait for nodes of a Job whose Pods are gone: it
 
 
 def read_load_from_dump(path: Path, declarations: Sequence[JobKind] = ()) -> Load:
-    """Raises as `read_load_from_source`."""
+    """Build a load from a saved cluster. Raises CannotPlan for a log or if no job ended, and BadSource."""
     with open_file_source(path, str(path), tally := ReadTally(declarations=declarations)) as source:
         if source.kind != "objects":
             raise CannotPlan(f"{path} is a log: read it with `ganger log import`, and plan with the store")
@@ -42,12 +42,12 @@ def read_load_from_dump(path: Path, declarations: Sequence[JobKind] = ()) -> Loa
 
 def read_load_from_source(source: ObservationSource, name: str, declarations: Sequence[JobKind] = ()) -> Load:
     """Build a load from the oldest ended Pod or Job on. Raises CannotPlan if none ended, and BadSource."""
-    clock, history = VirtualClock(0), _PodEnds()
+    clock, history = VirtualClock(0), _PodEndTracker()
     cluster = ListedCluster(_fail_on_store_use, "saved", clock=clock)
     unread = write_sources_to_log(
         cluster,
         clock,
-        [dataclasses.replace(source, moments=history.with_pods_running(source.moments))],
+        [dataclasses.replace(source, moments=history.show_ended_pods_as_running(source.moments))],
         declarations=declarations,
     )
     if history.begin == LATEST:
@@ -75,28 +75,30 @@ def read_load_from_source(source: ObservationSource, name: str, declarations: Se
     return replace(load, nodes=nodes, limits=limits, left_out=left_out, is_recorded=has_waits)
 
 
-class _PodEnds:
-    """`ends` has when each Pod ended, and whether it succeeded. So many Pods were `made` from templates."""
+class _PodEndTracker:
+    """Collects when each Pod ended and whether it succeeded. `made` counts Pods built from templates."""
 
     def __init__(self) -> None:
         self.begin, self.made = LATEST, 0
         self.ends: dict[str, tuple[int | None, bool]] = {}
         self._jobs: dict[str, int | None] = {}
 
-    def with_pods_running(self, moments: Iterable[TimedObservation]) -> Iterator[TimedObservation]:
+    def show_ended_pods_as_running(self, moments: Iterable[TimedObservation]) -> Iterator[TimedObservation]:
         """Yield `moments` with ended Pods shown as running, and with Pods for Jobs that have none."""
-        found: dict[tuple[str, str], list[TimedObservation]] = {("batch", "Job"): [], ("", "Pod"): []}
+        by_kind: dict[tuple[str, str], list[TimedObservation]] = {("batch", "Job"): [], ("", "Pod"): []}
         for each in moments:
-            found.get((each.seen.api_group, each.seen.kind), []).append(each)
+            by_kind.get((each.seen.api_group, each.seen.kind), []).append(each)
             if each.seen.kind != "Pod":
                 yield each
-        pods = [(each, ManifestSection(decode_without_nulls(each.seen.object))) for each in found["", "Pod"]]
+        pods = [
+            (each, ManifestSection(decode_without_nulls(each.seen.object))) for each in by_kind["", "Pod"]
+        ]
         place = ""
         try:
             owners = {
                 x.text("uid") for _, pod in pods for x in pod.at("metadata").items_of("ownerReferences")
             }
-            for each in found["batch", "Job"]:
+            for each in by_kind["batch", "Job"]:
                 place = each.place
                 pods += (
                     (each, pod)

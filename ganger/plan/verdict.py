@@ -7,7 +7,7 @@ import msgspec
 
 from ganger.domain.kube.ages import format_seconds
 from ganger.domain.kube.wording import by_count, count_noun
-from ganger.plan.goal import RealAndRunWaits, WaitGoal, describe_model_mismatch, describe_near_miss
+from ganger.plan.goal import RealAndRunWaits, WaitGoal, describe_model_mismatch, describe_narrow_real_miss
 from ganger.plan.job_sets import GoalRun, JobSets, SetWaits
 from ganger.plan.load import Load
 
@@ -20,7 +20,7 @@ class GoalDoubt(msgspec.Struct, frozen=True):
 
 
 class GoalVerdict(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"):
-    """So many `nodes` meet the goal, and one fewer does not; None if no number does, or with `doubts`.
+    """The fewest `nodes` that meet the wait goal; None if no number does, or with `doubts`.
 
     `estimate` stands in for None: what the runs found despite the doubts, or for the counted jobs alone.
     `for_gpu_jobs_alone` is the smaller number that would do if there were no jobs without GPUs.
@@ -50,11 +50,12 @@ class GoalVerdict(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel
         return f"{count_noun(self.nodes, 'node')} {by_count(self.nodes, 'is', 'are')} enough"
 
 
-def goal_doubts(
+def reasons_to_doubt_node_count(
     goal: WaitGoal, load: Load, sets: JobSets, unchanged: Iterable[RealAndRunWaits], open_waits: Sequence[str]
 ) -> tuple[GoalDoubt, ...]:
-    """`unchanged` compares a run of the unchanged cluster with the record, for each set that is judged.
+    """Return the reasons why the simulations cannot determine how many nodes are enough.
 
+    `unchanged` compares a run of the unchanged cluster with the record, for each set that is judged.
     `open_waits` names the jobs whose waits after the end of the record decide whether the goal is met.
     """
     harmless = load.left_out_without_gpus if sets.counts_gpu_jobs else {}
@@ -86,14 +87,14 @@ def goal_doubts(
 
 
 def record_comparison_notes(goal: WaitGoal, unchanged: Sequence[RealAndRunWaits] | None) -> Iterator[str]:
-    """For a load with recorded waits. `unchanged` is None if no run could be compared with them."""
+    """Yield caveats on how runs match the recorded waits. `unchanged` None: no run was compared."""
     if unchanged is None:
         yield "The real nodes are not known, so no run was checked against the recorded waits."
-    elif near := next(filter(None, (describe_near_miss(goal, each) for each in unchanged)), None):
+    elif near := next(filter(None, (describe_narrow_real_miss(goal, each) for each in unchanged)), None):
         yield f"Runs are not exact to a few seconds. With the unchanged cluster, {near}."
 
 
-def uncounted_job_notes(
+def notes_on_jobs_outside_goal(
     goal: WaitGoal, sets: JobSets, run: GoalRun, *, for_counted: int | None, alone: int | None
 ) -> Iterator[str]:
     """Yield notes on `run`, at which the search ended. The counted jobs need `for_counted` nodes.
@@ -134,7 +135,6 @@ def uncounted_job_notes(
 
 
 def _describe_goal_miss(goal: WaitGoal, waits: SetWaits) -> str:
-    """Return a clause on how these jobs miss the goal."""
     pods = waits.pod_waits
     if never := waits.never_started - waits.withdrawn.jobs:
         return f"{never} of these jobs never {by_count(never, 'starts', 'start')}"
@@ -145,6 +145,6 @@ def _describe_goal_miss(goal: WaitGoal, waits: SetWaits) -> str:
     rows = [("", waits.wait_seconds)]
     rows += ((f" in {each.name}", each.wait_seconds) for each in waits.groups if goal.in_each_group)
     for where, figures in rows:
-        if (wait := goal.figure_of(figures)) > goal.seconds:
+        if (wait := goal.statistic_of(figures)) > goal.seconds:
             return f"their {goal.figure} wait{where} is {format_seconds(wait)}"
     return f"a Pod of {pods.job} waits {format_seconds(pods.max)} for a node"

@@ -6,7 +6,7 @@ import msgspec
 
 from ganger.domain.kube.times import SECOND
 from ganger.plan.load import Load
-from ganger.report.totals import NO_QUEUE, SIZES, percentile, size_bucket
+from ganger.report.totals import NO_QUEUE, SIZES, gpu_size_bucket, percentile
 
 
 class WaitSeconds(msgspec.Struct, frozen=True, rename="camel"):
@@ -32,7 +32,11 @@ def waits_by_group(load: Load, waits: Mapping[int, int], by: str) -> tuple[Group
     members: dict[str, list[tuple[int, int]]] = {}
     for number, (job, gpus) in enumerate(zip(load.jobs, load.gpus_per_job(), strict=True)):
         if not job.is_already_running:
-            name = {"namespace": job.namespace, "queue": job.queue or NO_QUEUE, "size": size_bucket(gpus)}[by]
+            name = {
+                "namespace": job.namespace,
+                "queue": job.queue or NO_QUEUE,
+                "size": gpu_size_bucket(gpus),
+            }[by]
             members.setdefault(name, []).append((number, gpus))
     groups = []
     for name in sorted(members, key=SIZES.index if by == "size" else str):
@@ -62,7 +66,7 @@ def summarize_waits(waits: Sequence[tuple[int, int]]) -> WaitSeconds:
 
 
 class PodWaits(msgspec.Struct, frozen=True, rename="camel"):
-    """So many jobs are `stranded`: they started, but a Pod that is owed a node is without one for good.
+    """The waits of Pods after their job's start. `stranded` counts jobs with a Pod that never got a node.
 
     `max` is the longest wait, in seconds, of such a Pod that got a node.
     `job` names the first stranded job, or else the job with that wait.
@@ -73,8 +77,8 @@ class PodWaits(msgspec.Struct, frozen=True, rename="camel"):
     job: str | None = None
 
 
-class OwedNodes:
-    """Follows the Pods that are owed a node. A `key` stands for a Pod, or for all Pods of an evicted job."""
+class PodWaitTracker:
+    """Tracks the waits of Pods that once had a node. A `key` is a Pod, or all Pods of an evicted job."""
 
     def __init__(self) -> None:
         self._since: dict[Hashable, tuple[int, int]] = {}
@@ -95,7 +99,6 @@ class OwedNodes:
             self._longest_us[job] = max(self._longest_us.get(job, 0), now - since)
 
     def discard_pod_wait(self, key: Hashable) -> None:
-        """Forget the wait of a Pod whose job is deleted."""
         self._since.pop(key, None)
 
     def __bool__(self) -> bool:

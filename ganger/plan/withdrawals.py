@@ -9,7 +9,7 @@ from ganger.domain.kube.times import SECOND
 
 
 class Withdrawn(msgspec.Struct, frozen=True):
-    """So many of the `jobs` that never started were deleted. `max` is their longest wait, in seconds."""
+    """The count of `jobs` that were deleted before they started, and their longest wait in seconds."""
 
     jobs: int = 0
     max: float = 0
@@ -25,10 +25,10 @@ class Withdrawals:
     def schedule_deletion(self, job: int, at: int) -> None:
         heappush(self._due, (at, job))
 
-    def next_due(self) -> int | None:
+    def next_deletion_time(self) -> int | None:
         return self._due[0][0] if self._due else None
 
-    def take_due(self, now: int) -> Iterator[int]:
+    def pop_jobs_due_for_deletion(self, now: int) -> Iterator[int]:
         while self._due and self._due[0][0] <= now:
             yield heappop(self._due)[1]
 

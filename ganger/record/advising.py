@@ -30,20 +30,20 @@ log = logging.getLogger("ganger.recorder")
 
 
 class RecorderAdvice:
-    """The advice of one recorder, which has yet to list `unlisted`, or to catch up with them."""
+    """Computes what ganger would decide in a recorded cluster, once the `unlisted` scopes are read."""
 
     def __init__(self, cluster: Cluster, gaps: GapTracker, unlisted: Iterable[Scope]) -> None:
         self._adviser = Adviser(cluster)
         self._now = cluster.clock.now
         self._gaps = gaps
-        self._unlisted = {scope for scope in unlisted if affects_decisions(scope)}
+        self._unlisted = {scope for scope in unlisted if affects_scheduling(scope)}
         self._failed: set[Scope] = set()
         """Not listed either, but advice does not wait for them."""
         self._paused_until = 0
 
-    def on_arrival(self, arrival: Arrival) -> None:
+    def track_listed_scopes(self, arrival: Arrival) -> None:
         """Track which scopes are listed. Call it before the arrival is written."""
-        if not affects_decisions(arrival.scope):
+        if not affects_scheduling(arrival.scope):
             return
         match arrival:
             case ListPart():
@@ -56,7 +56,7 @@ class RecorderAdvice:
                 self._failed |= self._unlisted & {arrival.scope}
                 self._unlisted.discard(arrival.scope)
 
-    def staleness_obstacle(self) -> Obstacle | None:
+    def find_stale_log_obstacle(self) -> Obstacle | None:
         """Return why the log is too old to act on. Advice tolerates a short gap; a binding does not."""
         awaited = {scope.resource for scope in self._unlisted}
         awaited |= {scope.resource for scope in self._failed} & {_JOBS_RESOURCE}
@@ -68,12 +68,12 @@ class RecorderAdvice:
         if not awaited:
             return None
         for resource in sorted(awaited):
-            if problem := self._gaps.problem_of(resource):
+            if problem := self._gaps.watch_error_message(resource):
                 return Obstacle("cluster", f"{resource} cannot be read: {problem}")
         return Obstacle("starting", f"not read yet: {', '.join(sorted(awaited))}", is_usual=True)
 
-    def due_advice(self) -> list[Advised]:
-        """The advice that the log must get now. An error is logged and pauses advice, but not recording."""
+    def compute_advice_if_current(self) -> list[Advised]:
+        """Return ganger's new would-be decisions. An error is logged and pauses them, not the recording."""
         now = self._now()
         is_behind = any(
             now - (self._gaps.unwatched_since(resource) or now) >= MIN_GAP_US
@@ -83,15 +83,14 @@ class RecorderAdvice:
             self._adviser.pause()
             return []
         try:
-            return self._adviser.advice()
+            return self._adviser.compute_new_advice()
         except Exception as error:  # noqa: BLE001 — what is not recorded is lost for ever
             log.warning("advice has failed and pauses for a minute; recording goes on: %r", error)
             self._paused_until = now + PAUSE_AFTER_ERROR_US
             return []
 
 
-def affects_decisions(scope: Scope) -> bool:
-    """Whether advice and decisions depend on the objects of `scope`."""
+def affects_scheduling(scope: Scope) -> bool:
     if scope.resource in _GANG_RESOURCES or is_job_kind(f"{scope.kind}.{scope.api_group}"):
         return True
     return scope.kind != EVENT.name and not is_read_only_kind(scope.api_group, scope.kind)

@@ -34,12 +34,12 @@ class Scope(NamedTuple):
 
     @property
     def api_group(self) -> str:
-        """Empty for the core API."""
+        """The API group; empty for the core API."""
         return self.resource.partition(".")[2]
 
 
 class Changed(msgspec.Struct, frozen=True, gc=False):
-    """A watch has reached `version`, by a change of `size` bytes or by a bookmark (None)."""
+    """A watch event: `version` was reached by a change of `size` bytes, or by a bookmark (None)."""
 
     scope: Scope
     version: str
@@ -54,8 +54,6 @@ class ListBegan(NamedTuple):
 
 
 class ListPart(NamedTuple):
-    """Some objects of a list, which have `size` bytes."""
-
     scope: Scope
     seen: Sequence[Observation]
     size: int
@@ -80,7 +78,7 @@ class WatchBegan(NamedTuple):
 
 
 class WatchBroke(NamedTuple):
-    """There is no watch since a time in microseconds. `problem` is a sentence for the operator."""
+    """A message that a watch has ended at `since` (µs). `problem` is a sentence for the operator."""
 
     scope: Scope
     since: int

@@ -67,8 +67,7 @@ class ClockCheck:
                 log.warning("this machine has slept for %s, by the API server's clock", format_duration(leap))
         return self._problem
 
-    def warn_on_change(self) -> None:
-        """Log once that the machine's clock is wrong, and once that it is right again."""
+    def warn_when_wrong_or_fixed(self) -> None:
         problem = self.describe_problem()
         if problem and not self._has_warned:
             log.warning("%s; no event is dated by this clock", problem)
@@ -84,13 +83,17 @@ class ClockCheck:
             self._skew.raise_if_skewed(self._clock.wall, self._clock.steady)
 
     def _sync_with_server(self, clock: SystemClock) -> None:
-        server_time, wall, own = self._ask(), self._wall, clock.offset_us
+        server_time, wall, offset_us = self._ask(), self._wall, clock.offset_us
         server = wall if server_time is None else server_time - clock.steady()
         if abs(wall - server) > TOLERANCE_US:
             skew = wall - server if wall > server else wall - server - SECOND  # not "39d" for 40 days
             self._problem = describe_clock_skew("API server", skew) + ": correct it"
             self._again_at = clock.steady() + RECHECK_INTERVAL_US
-            clock.pin(own if abs(own - server) <= TOLERANCE_US else server)
+            clock.pin(offset_us if abs(offset_us - server) <= TOLERANCE_US else server)
         else:
             self._problem, self._again_at = "", math.inf
-            clock.pin(wall if abs(wall - server) <= max(abs(own - server), SERVER_TIME_ERROR_US) else own)
+            clock.pin(
+                wall
+                if abs(wall - server) <= max(abs(offset_us - server), SERVER_TIME_ERROR_US)
+                else offset_us
+            )

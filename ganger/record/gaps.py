@@ -33,17 +33,19 @@ class _Gap:
     problem: str = ""
 
     @property
-    def is_written(self) -> bool:
+    def is_in_log(self) -> bool:
         return self.written_as is not None
 
 
 class GapTracker:
-    """The gaps of all resources. Times are in microseconds."""
+    """Tracks the periods in which a resource is not watched. Times are in microseconds."""
 
     def __init__(self) -> None:
         self._gaps: dict[str, _Gap] = {}
 
-    def resume(self, resources: Iterable[str], unended: Iterable[NotWatched], stopped_at: int) -> None:
+    def restore_after_restart(
+        self, resources: Iterable[str], unended: Iterable[NotWatched], stopped_at: int
+    ) -> None:
         """Go on after a recorder that last wrote at `stopped_at`, and left the gaps `unended` in the log."""
         self._gaps = {resource: _Gap(stopped_at, "stopped") for resource in resources}
         for gap in unended:
@@ -53,7 +55,7 @@ class GapTracker:
                     gap.since, gap.cause, until=until, lost=gap.lost, written_as=gap.cause
                 )
 
-    def on_watch_broken(self, arrival: WatchBroke) -> None:
+    def open_or_extend_gap(self, arrival: WatchBroke) -> None:
         """Open or extend the gap of a scope. The first cause counts, unless a later one is more specific."""
         gap = self._gaps.setdefault(arrival.scope.resource, _Gap(arrival.since, arrival.cause))
         if gap.until is not None and not _is_worth_logging(gap, gap.until) and not gap.problem:
@@ -61,12 +63,12 @@ class GapTracker:
         gap.broken.add(arrival.scope)
         gap.until = None
         gap.has_caught_up &= not arrival.problem
-        is_vague = not gap.is_written and gap.cause in ("listing", "unreachable")
+        is_vague = not gap.is_in_log and gap.cause in ("listing", "unreachable")
         if is_vague or (arrival.cause == "forbidden" and gap.cause in ("listing", "stopped", "undiscovered")):
             gap.cause = arrival.cause
         gap.problem = arrival.problem or gap.problem
 
-    def on_list_ended(self, scope: Scope, at: int) -> None:
+    def mark_gap_relisted(self, scope: Scope, at: int) -> None:
         """Record that a list has replaced the changes in the gap."""
         gap = self._gaps.get(scope.resource)
         if gap is None:
@@ -76,7 +78,7 @@ class GapTracker:
         if gap.cause != "listing" and (scope.resource, gap.cause) != ("events", "expired"):
             gap.lost = True
 
-    def on_watch_resumed(self, scope: Scope, at: int, *, has_caught_up: bool = False) -> None:
+    def end_gap_of_scope(self, scope: Scope, at: int, *, has_caught_up: bool = False) -> None:
         gap = self._gaps.get(scope.resource)
         if gap is not None:
             gap.has_caught_up |= has_caught_up
@@ -88,7 +90,7 @@ class GapTracker:
         gap = self._gaps.get(resource)
         if gap is None or gap.until is not None:
             return None
-        is_between_watches = gap.cause == "unreachable" and not gap.problem and not gap.is_written
+        is_between_watches = gap.cause == "unreachable" and not gap.problem and not gap.is_in_log
         return None if is_between_watches else gap.since
 
     def is_caught_up(self, resource: str) -> bool:
@@ -98,22 +100,22 @@ class GapTracker:
             return self.unwatched_since(resource) is None
         return gap.has_caught_up or bool(gap.listed_at) or not _is_worth_logging(gap, gap.until)
 
-    def problem_of(self, resource: str) -> str:
+    def watch_error_message(self, resource: str) -> str:
         """Return the error that prevents watching `resource`; empty if there is none."""
         gap = self._gaps.get(resource)
         return "" if gap is None or gap.until is not None else gap.problem
 
     def logged_gap_problems(self) -> set[str]:
         """Return the error messages of the gaps that the log has without an end."""
-        return {gap.problem for gap in self._gaps.values() if gap.is_written and gap.problem}
+        return {gap.problem for gap in self._gaps.values() if gap.is_in_log and gap.problem}
 
     def open_gap_events(self) -> list[NotWatched]:
-        """The gaps that the log has without an end."""
+        """Return NotWatched events for the gaps that the log has without an end."""
         return _merge_equal_gaps(
-            (name, _not_watched_event(gap, None)) for name, gap in self._gaps.items() if gap.is_written
+            (name, _not_watched_event(gap, None)) for name, gap in self._gaps.items() if gap.is_in_log
         )
 
-    def take_due_events(self, now: int) -> list[NotWatched]:
+    def take_gap_events_to_log(self, now: int) -> list[NotWatched]:
         """Return the NotWatched events that the log must get now, and mark them as written."""
         facts = []
         for resource, gap in list(self._gaps.items()):
@@ -126,10 +128,10 @@ class GapTracker:
                 facts.append((resource, _not_watched_event(gap, None)))
         return _merge_equal_gaps(facts)
 
-    def events_on_stop(self, resources: Iterable[str], now: int) -> list[NotWatched]:
-        """The last facts of a recorder: from `now` on, none of `resources` is watched."""
-        ended = self.take_due_events(now + SETTLE_US)
-        written = {resource for resource, gap in self._gaps.items() if gap.is_written}
+    def gap_events_at_shutdown(self, resources: Iterable[str], now: int) -> list[NotWatched]:
+        """Return a recorder's last NotWatched events: from `now` on, none of `resources` is watched."""
+        ended = self.take_gap_events_to_log(now + SETTLE_US)
+        written = {resource for resource, gap in self._gaps.items() if gap.is_in_log}
         stopped = NotWatched(cause="stopped", kinds=(), since=now)
         return ended + _merge_equal_gaps(
             (resource, stopped) for resource in resources if resource not in written
@@ -137,7 +139,7 @@ class GapTracker:
 
 
 def _is_worth_logging(gap: _Gap, until: int) -> bool:
-    return gap.is_written or gap.lost or gap.cause == "stopped" or until - gap.since >= MIN_GAP_US
+    return gap.is_in_log or gap.lost or gap.cause == "stopped" or until - gap.since >= MIN_GAP_US
 
 
 def _not_watched_event(gap: _Gap, until: int | None) -> NotWatched:
@@ -145,7 +147,7 @@ def _not_watched_event(gap: _Gap, until: int | None) -> NotWatched:
 
 
 def _merge_equal_gaps(facts: Iterable[tuple[str, NotWatched]]) -> list[NotWatched]:
-    """One fact for all resources that have the same gap."""
+    """Merge the NotWatched events of resources that have the same gap."""
     resources: defaultdict[NotWatched, list[str]] = defaultdict(list)
     for resource, fact in facts:
         resources[fact].append(resource)

@@ -22,7 +22,7 @@ log = logging.getLogger("ganger.recorder")
 
 
 class SchedulerRole(NamedTuple):
-    """ganger decides for the Pods whose schedulerName is `name`."""
+    """The role in which ganger binds the Pods whose schedulerName is `name`."""
 
     name: str
     evicts_others: bool = False
@@ -41,12 +41,12 @@ class SchedulerHook(Protocol):
     def on_arrivals(self, arrivals: Sequence[Arrival]) -> None:
         """Take note of the `arrivals` that the recorder has just written to the log."""
 
-    def turn(self, commit: Callable[[Sequence[Payload]], None]) -> float | Obstacle:
+    def reconcile_once(self, commit: Callable[[Sequence[Payload]], None]) -> float | Obstacle:
         """Decide and act on a current log. Returns the seconds until more is due, or why it may not act."""
 
 
 def role_change_events(state: State, role: SchedulerRole | None) -> Sequence[Payload]:
-    """The facts that give ganger `role` in the log; with None, ganger only watches.
+    """Return the events that make ganger the scheduler in `role`; with None, it only watches.
 
     ganger no longer schedules the Pods of an earlier scheduler name.
     """
@@ -64,16 +64,16 @@ def require_no_scheduler(cluster: Cluster) -> None:
     first, peers = read_lease_status(store, stream), Peers()
     if first is None or first.holder is None:
         return
-    if not peers.has_gone(first.holder, first.beat):
+    if not peers.has_process_ended(first.holder, first.beat):
         log.warning("waiting up to %.0fs to see whether the scheduler of this record still runs", TTL_S)
-    while not peers.has_gone(first.holder, first.beat):
+    while not peers.has_process_ended(first.holder, first.beat):
         time.sleep(LEASE_POLL_S)
-        found = read_lease_status(store, stream)
-        if found is None or found.holder is None:
+        lease = read_lease_status(store, stream)
+        if lease is None or lease.holder is None:
             return
-        if (found.epoch, found.beat) != (first.epoch, first.beat):
+        if (lease.epoch, lease.beat) != (first.epoch, first.beat):
             raise Forbidden(
-                f"cluster {stream!r} has a running scheduler, which records it too ({found.holder}): "
+                f"cluster {stream!r} has a running scheduler, which records it too ({lease.holder}): "
                 "stop that first"
             )
     release(store, {acquire(store, stream, new_process_name(), abandoned=first.epoch): UNSETTLED})

@@ -11,13 +11,13 @@ from ganger.store.log import EventLog
 
 
 class LoggedGap(NamedTuple):
-    """A gap as it is known last, and the first event about it."""
+    """A period without a watch, in its latest version, and the first event about it."""
 
     first: StoredEvent
     gap: NotWatched
 
 
-def gaps_by_kind(log: EventLog, until: int | None = None) -> list[LoggedGap]:
+def read_gaps_split_by_kind(log: EventLog, until: int | None = None) -> list[LoggedGap]:
     """All gaps of the log up to position `until`, each of one kind, by their beginning."""
     gaps: dict[tuple[int, str], LoggedGap] = {}
     for stored in log.history(CLUSTER, until=until):

@@ -26,8 +26,6 @@ _OBJECT_COUNT_DELTA: Final = {"ADDED": 1, "MODIFIED": 0, "DELETED": -1}
 
 @dataclass
 class KindStats:
-    """The statistics of the list and watch of one kind."""
-
     objects: int = 0
     behind_s: float = 0
     """How long the oldest change has waited for the log; if the kind is not watched, how long that lasts."""
@@ -41,8 +39,6 @@ class KindStats:
 
 @dataclass
 class RecorderStats:
-    """The statistics of a recorder since its start."""
-
     kinds: defaultdict[str, KindStats] = field(default_factory=lambda: defaultdict(KindStats))
     """By resource, such as `pods` or `podgroups.scheduling.volcano.sh`."""
     events: int = 0
@@ -64,7 +60,7 @@ class RecorderStats:
         self._objects.clear()
         self.stands_by, self.counted_at = True, time.monotonic()
 
-    def add_objects(self, scope: Scope, more: int) -> None:
+    def adjust_object_count(self, scope: Scope, more: int) -> None:
         """Count `more` objects, or fewer. After a restart, Events can be deleted that were never counted."""
         more = max(more, -self._objects[scope])
         self._objects[scope] += more
@@ -77,14 +73,14 @@ class RecorderStats:
             case Changed():
                 self.bytes_read += arrival.size
                 if arrival.seen is not None and (more := _OBJECT_COUNT_DELTA[arrival.seen.change]):
-                    self.add_objects(scope, more)
+                    self.adjust_object_count(scope, more)
             case ListBegan():
                 kind.listing = True
                 kind.lists += 1
-                self.add_objects(scope, -self._objects[scope])
+                self.adjust_object_count(scope, -self._objects[scope])
             case ListPart():
                 self.bytes_read += arrival.size
-                self.add_objects(scope, len(arrival.seen))
+                self.adjust_object_count(scope, len(arrival.seen))
             case ListEnded():
                 pass  # `listing` lasts until the watch begins or fails: the moment between is no failure
             case WatchBegan():
@@ -99,7 +95,7 @@ class RecorderStats:
         return kind.behind_s + steady_s - self.counted_at
 
     def format_status_line(self, before: "RecorderStats", seconds: float, steady_s: float) -> str:
-        """A report at `steady_s` on the `seconds` since the figures were as `before`."""
+        """Format the recorder's status at `steady_s`, with rates over the `seconds` since `before`."""
         if self.stands_by:
             return "waiting for the lease"
         kinds = self.kinds
@@ -121,7 +117,7 @@ class RecorderStats:
 
 
 class RecorderProgress:
-    """Figures that several threads change and read."""
+    """A recorder's statistics and current obstacle, shared between threads."""
 
     def __init__(self) -> None:
         self.obstacle: Obstacle | None = STARTING
@@ -130,8 +126,7 @@ class RecorderProgress:
         self._lock = Lock()
 
     @contextmanager
-    def locked_figures(self) -> Iterator[RecorderStats]:
-        """Yield the figures under the lock, for changing them."""
+    def locked_stats(self) -> Iterator[RecorderStats]:
         with self._lock:
             yield self._figures
 
@@ -140,6 +135,6 @@ class RecorderProgress:
         return time.monotonic() - self._figures.counted_at
 
     def figures(self) -> RecorderStats:
-        """A copy of the figures as they are now."""
+        """Return a copy of the recorder's current statistics."""
         with self._lock:
             return deepcopy(self._figures)

@@ -35,7 +35,7 @@ from ganger.domain.workloads.needed_kinds import (
 )
 from ganger.domain.workloads.read_scope import SOME_NAMESPACES
 from ganger.domain.workloads.user_job_kinds import job_kind_events, logged_job_kinds
-from ganger.record.advising import RecorderAdvice, affects_decisions
+from ganger.record.advising import RecorderAdvice, affects_scheduling
 from ganger.record.arrivals import (
     Arrival,
     Changed,
@@ -46,18 +46,18 @@ from ganger.record.arrivals import (
     WatchBegan,
     WatchBroke,
 )
+from ganger.record.change_sorter import TICK_S, ChangeSorter
 from ganger.record.clock_check import ClockCheck
 from ganger.record.gaps import MIN_GAP_US, SETTLE_US, GapTracker
 from ganger.record.handover import SchedulerHook, require_no_scheduler, role_change_events
-from ganger.record.logged_gaps import gaps_by_kind
+from ganger.record.logged_gaps import read_gaps_split_by_kind
 from ganger.record.obstacles import CATCHING_UP, Obstacle, obstacle_from_error
 from ganger.record.progress import RecorderProgress
 from ganger.record.reflector import describe_missing_rbac_rule
 from ganger.record.reflectors import DISCOVER_EVERY_S, Reflectors, discover_collections
-from ganger.record.sorter import TICK_S, Sorter
 from ganger.record.writer import Keep, RecordWriter
 from ganger.sources.api_server.client import ApiClient
-from ganger.sources.api_server.discovery import unused_declaration_notes
+from ganger.sources.api_server.discovery import mismatched_job_kind_notes
 from ganger.sources.api_server.errors import RequestRefused
 from ganger.sources.api_server.identity import fetch_cluster_uid, fetch_minor_version
 from ganger.sources.api_server.lists import Collection
@@ -73,7 +73,7 @@ from ganger.store.errors import (
 from ganger.worker.cluster import Cluster
 
 HEARTBEAT_US: Final = 10 * SECOND
-"""A recorder commits at least so often, so that the next one knows when its gap began."""
+"""The longest time between two commits, so that the next recorder knows when its gap began."""
 PAUSED_US: Final = 10 * SECOND
 """A turn of the loop that takes so long is a gap: the machine has slept, for example."""
 BUSY_ARRIVALS: Final = 20
@@ -88,7 +88,7 @@ log = logging.getLogger("ganger.recorder")
 
 
 class OtherNamespaces(GangerError):
-    """The record has namespaces that would no longer be watched, so their objects would go stale."""
+    """An error for resuming a record with other namespaces, whose old objects would go stale."""
 
 
 class Recorder:
@@ -123,31 +123,35 @@ class Recorder:
         _require_pod_list_access(client, self._collections)
         identity, minor = fetch_cluster_uid(client), fetch_minor_version(client)
         self._clock_check = clock_check or ClockCheck(cluster, client.server_time)
-        self._writer = self._take_over_log(
+        self._writer = self._create_log_writer(
             identity, keep, lacks or ([SOME_NAMESPACES] if namespaces else []), minor
         )
-        versions = self._log_declarations(client, declarations)
+        versions = self._log_job_kinds_and_get_versions(client, declarations)
         _require_same_namespaces(
             [scope.namespace for scope in versions if scope.kind == POD.name], namespaces
         )
-        with self.progress.locked_figures() as figures:
+        with self.progress.locked_stats() as figures:
             for scope in versions:
-                figures.add_objects(scope, self._writer.count(scope.api_group, scope.kind, scope.namespace))
+                figures.adjust_object_count(
+                    scope, self._writer.count_known_objects(scope.api_group, scope.kind, scope.namespace)
+                )
         optional = optional_resources([each.kind for each in self._collections])
-        self._unread = UnreadScopes(cluster.state.listed, optional)
+        self._unread = NeverListedScopes(cluster.state.listed, optional)
         scopes = map(Scope.of, self._collections)
         self._resources = {scope.resource for scope in scopes if scope not in self._unread}
         self._gaps = GapTracker()
         if self._writer.written_at is not None:
-            unended = [gap for _, gap in gaps_by_kind(cluster.log) if gap.until is None]
-            self._gaps.resume(self._resources, unended, min(self._writer.written_at, self._now()))
+            unended = [gap for _, gap in read_gaps_split_by_kind(cluster.log) if gap.until is None]
+            self._gaps.restore_after_restart(
+                self._resources, unended, min(self._writer.written_at, self._now())
+            )
         versions |= {scope: "" for scope in versions if self._needs_relist(scope)}
         unlisted = {scope for scope in map(Scope.of, self._collections) if not versions.get(scope)}
         self._unlisted = set(unlisted)
-        decided_on = filter(affects_decisions, map(Scope.of, self._collections))
+        decided_on = filter(affects_scheduling, map(Scope.of, self._collections))
         self._awaited = frozenset(() if hook is None else decided_on)
         self._advice = RecorderAdvice(cluster, self._gaps, unlisted | self._awaited)
-        self._sorter = Sorter(hurries_pods=hook is not None)
+        self._sorter = ChangeSorter(hurries_pods=hook is not None)
         self._reflectors = Reflectors(
             client,
             discover,
@@ -173,7 +177,7 @@ class Recorder:
         if facts := role_change_events(self._cluster.state, None if self._hook is None else self._hook.role):
             self._facts += facts
             self._versions = dict.fromkeys(self._awaited, "")  # or a successor would not list them
-            self._flush()
+            self._commit_buffered_changes()
         self._reflectors.start(self._collections, discover_every_s)
         try:
             while not self._stopped.is_set() and self._reflectors.failure is None:
@@ -183,8 +187,8 @@ class Recorder:
             self._reflectors.stop()
             self._stopped.set()
         self._run_loop_turn()
-        self._facts += self._gaps.events_on_stop(self._resources, self._now())
-        self._flush()
+        self._facts += self._gaps.gap_events_at_shutdown(self._resources, self._now())
+        self._commit_buffered_changes()
         if self._reflectors.failure is not None:
             raise self._reflectors.failure
 
@@ -200,26 +204,28 @@ class Recorder:
         """Have the next turn begin now. For any thread."""
         self._sorter.wake()
 
-    def commit_facts(self, facts: Sequence[Payload]) -> None:
+    def commit_events(self, facts: Sequence[Payload]) -> None:
         """Commit `facts` as one batch, if need be after an outage. For the thread of `run`."""
         self._commit_with_retry(lambda: self._writer.write((), {}, facts))
 
-    def _take_over_log(self, identity: str, keep: Keep, lacks: Sequence[str], minor: int) -> RecordWriter:
+    def _create_log_writer(self, identity: str, keep: Keep, lacks: Sequence[str], minor: int) -> RecordWriter:
         writer = partial(RecordWriter, self._cluster, identity, keep, lacks=lacks, minor=minor)
         if self._hook is not None:
             return writer(epoch=self._hook.epoch, reconciler=self._hook.reconciler)
         require_no_scheduler(self._cluster)
         return writer()
 
-    def _log_declarations(self, client: ApiClient, declarations: Sequence[JobKind]) -> dict[Scope, str]:
-        """Log `declarations`, and return the versions to go on from. A kind that has changed needs a list."""
-        for sentence in unused_declaration_notes(
+    def _log_job_kinds_and_get_versions(
+        self, client: ApiClient, declarations: Sequence[JobKind]
+    ) -> dict[Scope, str]:
+        """Log the declared job kinds. Return the resourceVersions to resume from; empty for changed kinds."""
+        for sentence in mismatched_job_kind_notes(
             client, declarations, (each.kind for each in self._collections)
         ):
             log.warning(sentence)
         state, writer = self._cluster.state, self._writer
         events = job_kind_events(state, declarations, drops_others=True)
-        scopes = [Scope.from_name(name) for name in writer.versions()]
+        scopes = [Scope.from_name(name) for name in writer.resource_versions()]
         for gone in (each for each in events if isinstance(each, ObjectGone)):
             log.warning("%s are no longer declared, and are logged as deleted", gone.key)
             for scope in (each for each in scopes if each.resource == gone.key):
@@ -227,7 +233,7 @@ class Recorder:
                 writer.end_list(scope.api_group, scope.kind, scope.namespace, {scope.name: ""})
         if changed := {each.key for each in events}:
             writer.write((), {each.name: "" for each in scopes if each.resource in changed}, events)
-        return {Scope.from_name(name): version for name, version in writer.versions().items()}
+        return {Scope.from_name(name): version for name, version in writer.resource_versions().items()}
 
     def _needs_relist(self, scope: Scope) -> bool:
         """Whether a list is needed. A gang of another system may have become a declared kind, too.
@@ -237,15 +243,17 @@ class Recorder:
         hook = self._hook
         if (
             hook is not None
-            and affects_decisions(scope)
+            and affects_scheduling(scope)
             and role_change_events(self._cluster.state, hook.role)
         ):
             return True
         is_declared = (scope.api_group, scope.kind) in DECLARED
-        return self._writer.is_outdated(scope.name) or (is_declared and bool(self._kind_listed_events(scope)))
+        return self._writer.needs_relist(scope.name) or (
+            is_declared and bool(self._kind_listed_events(scope))
+        )
 
     def _kind_listed_events(self, scope: Scope) -> list[KindListed]:
-        """The fact that `scope` was listed, if the log needs it and does not have it."""
+        """Return a KindListed event for `scope`, if the log needs one and lacks it."""
         kind, namespace = listed_kind_name(scope.api_group, scope.kind), scope.namespace or ""
         if kind is None or (kind, namespace) in self._cluster.state.listed:
             return []
@@ -262,13 +270,13 @@ class Recorder:
                 if arrival.seen is not None:
                     self._seen.append(arrival.seen)
             else:
-                self._advice.on_arrival(arrival)
-                self._on_list_or_watch_change(arrival)
-        self._facts += self._gaps.take_due_events(self._now())
+                self._advice.track_listed_scopes(arrival)
+                self._apply_list_or_watch_status(arrival)
+        self._facts += self._gaps.take_gap_events_to_log(self._now())
         if (observed := self._cluster.state.observed) is not None:
             self._facts += observed.version_change_events(ClusterVersion(self._reflectors.minor, "server"))
         if self._seen or self._versions or self._facts or self._now() - self._committed_at >= HEARTBEAT_US:
-            self._flush()
+            self._commit_buffered_changes()
         if self._hook is None:
             self._commit_due_advice()
         else:
@@ -276,7 +284,7 @@ class Recorder:
         self._update_stats(arrivals, oldest)
         self._warn_of_new_problems()
 
-    def _on_list_or_watch_change(
+    def _apply_list_or_watch_status(
         self, arrival: ListBegan | ListPart | ListEnded | WatchBegan | WatchBroke
     ) -> None:
         scope = arrival.scope
@@ -286,7 +294,7 @@ class Recorder:
                 self._resources.add(scope.resource)
                 # After half a list, a watch from the old version would undo what the list has reported.
                 self._versions[scope] = ""
-                self._flush_if_has_events()
+                self._commit_if_events_buffered()
                 self._writer.begin_list(scope.api_group, scope.kind, scope.namespace)
             case ListPart():
                 self._seen += arrival.seen
@@ -294,17 +302,17 @@ class Recorder:
             case ListEnded():
                 self._end_list(scope, arrival.version)
             case WatchBegan():
-                self._gaps.on_watch_resumed(scope, arrival.at, has_caught_up=arrival.has_caught_up)
+                self._gaps.end_gap_of_scope(scope, arrival.at, has_caught_up=arrival.has_caught_up)
             case WatchBroke() if scope in self._unread:
-                self._unread.on_watch_broken(arrival)
+                self._unread.record_watch_failure(arrival)
             case WatchBroke():
                 self._resources.add(scope.resource)
-                self._gaps.on_watch_broken(arrival)
+                self._gaps.open_or_extend_gap(arrival)
         if isinstance(arrival, ListEnded) or (isinstance(arrival, WatchBroke) and arrival.problem):
             self._unlisted.discard(scope)
 
     def _end_list(self, scope: Scope, version: str) -> None:
-        self._flush_if_has_events()
+        self._commit_if_events_buffered()
         self._versions.pop(scope, None)
         # In the transaction of the version: a recorder which resumes there does not list again.
         facts = self._kind_listed_events(scope) if version else []
@@ -313,17 +321,17 @@ class Recorder:
             lambda: self._writer.end_list(scope.api_group, scope.kind, scope.namespace, versions, facts)
         )
         if version:
-            self._gaps.on_list_ended(scope, self._now())
+            self._gaps.mark_gap_relisted(scope, self._now())
         else:
-            self._gaps.on_watch_resumed(scope, self._now())
+            self._gaps.end_gap_of_scope(scope, self._now())
             self._resources.discard(scope.resource)
 
-    def _flush_if_has_events(self) -> None:
-        """Versions alone wait for the next commit. So an empty list, as most are, needs only one."""
+    def _commit_if_events_buffered(self) -> None:
+        """Commit unless only resourceVersions are buffered, so that an empty list needs one commit."""
         if self._seen or self._facts:
-            self._flush()
+            self._commit_buffered_changes()
 
-    def _flush(self) -> None:
+    def _commit_buffered_changes(self) -> None:
         seen, facts = self._seen, self._facts
         versions = {scope.name: version for scope, version in self._versions.items()}
         self._seen, self._versions, self._facts = [], {}, []
@@ -331,9 +339,9 @@ class Recorder:
         self._commit_with_retry(lambda: self._writer.write(seen, versions, facts, listing=listing))
 
     def _commit_due_advice(self) -> None:
-        if advice := self._advice.due_advice():
-            self.commit_facts(advice)
-            with self.progress.locked_figures() as figures:
+        if advice := self._advice.compute_advice_if_current():
+            self.commit_events(advice)
+            with self.progress.locked_stats() as figures:
                 figures.agreements.update(each.agreement for each in advice)
 
     def _run_scheduler_hook(self, hook: SchedulerHook, arrivals: Sequence[Arrival]) -> None:
@@ -341,18 +349,18 @@ class Recorder:
         if self._stopped.is_set():
             return
         try:
-            outcome = self._staleness_obstacle() or hook.turn(self.commit_facts)
+            outcome = self._find_stale_log_obstacle() or hook.reconcile_once(self.commit_events)
         except self._retryable_errors as error:
             outcome = obstacle_from_error(error)
-            self.commit_facts(())  # waits for the store, and reads a decision whose answer was lost
+            self.commit_events(())  # waits for the store, and reads a decision whose answer was lost
         if isinstance(outcome, Obstacle):
             self.progress.obstacle = outcome
         else:
             self.progress.obstacle, self._tick_s = None, min(self._tick_s, outcome)
 
-    def _staleness_obstacle(self) -> Obstacle | None:
+    def _find_stale_log_obstacle(self) -> Obstacle | None:
         """Return why the log is too old to act on; None if it is current."""
-        return self._advice.staleness_obstacle() or (
+        return self._advice.find_stale_log_obstacle() or (
             CATCHING_UP if self._now() < self._caught_up_at else None
         )
 
@@ -367,13 +375,13 @@ class Recorder:
             log.warning("the store can be written again")
             self._add_gap_if_delayed("store", MIN_GAP_US)
         self._committed_at = self._now()
-        with self.progress.locked_figures() as figures:
+        with self.progress.locked_stats() as figures:
             figures.events += len(events)
             figures.not_understood += sum(isinstance(event.payload, NotUnderstood) for event in events)
 
     def _events_committed_after(self, position: int) -> list[Event]:
         """The events of a commit whose answer was lost. Writing its changes again would repeat them."""
-        self._writer.versions()  # waits for the transaction of a lost connection
+        self._writer.resource_versions()  # waits for the transaction of a lost connection
         self._cluster.refresh()
         return [self._cluster.event(each + 1) for each in range(position, self._cluster.position)]
 
@@ -392,7 +400,7 @@ class Recorder:
     def _check_clock(self) -> None:
         """Warn of a wrong clock. A scheduler raises ClockWrong instead, which ends its term."""
         if self._hook is None:
-            self._clock_check.warn_on_change()
+            self._clock_check.warn_when_wrong_or_fixed()
         elif problem := self._clock_check.describe_problem():
             raise ClockWrong(problem)
 
@@ -410,7 +418,7 @@ class Recorder:
 
     def _update_stats(self, arrivals: Sequence[Arrival], oldest: dict[str, float]) -> None:
         now, steady = self._now(), time.monotonic()
-        with self.progress.locked_figures() as figures:
+        with self.progress.locked_stats() as figures:
             figures.counted_at = steady
             for arrival in arrivals:
                 figures.count_arrival(arrival)
@@ -422,7 +430,6 @@ class Recorder:
                 kind.behind_s = max(steady - oldest.get(resource, steady), (now - (since or now)) / SECOND)
 
     def _warn_of_new_problems(self) -> None:
-        """Log each problem once, and log when all have ended."""
         problems = self._gaps.logged_gap_problems() | self._unread.problem_messages()
         for problem in sorted(problems - self._problems):
             log.warning("%s; the recorder keeps trying", problem)
@@ -456,8 +463,8 @@ def _require_same_namespaces(recorded: Sequence[str | None], wanted: Sequence[st
 # They have no gaps, since the log has nothing of them. An answer that needs one notes that it was not read.
 
 
-class UnreadScopes:
-    """Tracks the optional scopes that the log has never `mark_listed`. `optional` names further resources."""
+class NeverListedScopes:
+    """Tracks the optional kinds that were never listed. `optional` names further such resources."""
 
     def __init__(self, listed: Iterable[tuple[str, str]], optional: Container[str]) -> None:
         self._listed = set(listed)
@@ -466,13 +473,13 @@ class UnreadScopes:
 
     def __contains__(self, scope: Scope) -> bool:
         is_optional = scope.resource in self._optional or is_read_only_kind(scope.api_group, scope.kind)
-        return is_optional and _listed_key_of(scope) not in self._listed
+        return is_optional and _kind_and_namespace_of(scope) not in self._listed
 
-    def on_watch_broken(self, arrival: WatchBroke) -> None:
+    def record_watch_failure(self, arrival: WatchBroke) -> None:
         self._broken[arrival.scope] = arrival
 
     def mark_listed(self, scope: Scope) -> None:
-        self._listed.add(_listed_key_of(scope))
+        self._listed.add(_kind_and_namespace_of(scope))
         self._broken.pop(scope, None)
 
     def problem_messages(self) -> set[str]:
@@ -487,5 +494,5 @@ class UnreadScopes:
         return problems
 
 
-def _listed_key_of(scope: Scope) -> tuple[str, str]:
+def _kind_and_namespace_of(scope: Scope) -> tuple[str, str]:
     return listed_kind_name(scope.api_group, scope.kind) or "", scope.namespace or ""

@@ -53,7 +53,7 @@ MAX_BACKOFF_S: Final = 15.0
 
 
 class ClusterReplaced(GangerError):
-    """Another cluster answers at the address of the recorded one."""
+    """An error raised when another cluster answers at the address of the recorded one."""
 
 
 class Reflector:
@@ -87,8 +87,8 @@ class Reflector:
         self._has_watch_list = True
         self._pause_s = 0.0
 
-    def step(self) -> float:
-        """Run one list or one watch; return the backoff in seconds. Raises ClusterReplaced."""
+    def run_one_list_or_watch(self) -> float:
+        """List or watch once, and return the backoff in seconds. Raises ClusterReplaced."""
         began = self._now()
         self._pause_s = min(max(2 * self._pause_s, MIN_BACKOFF_S), MAX_BACKOFF_S)
         try:
@@ -100,7 +100,7 @@ class Reflector:
         except ClusterError as error:
             self.client.close()
             self._is_version_trusted = False
-            was_catching_up, broke = self._is_behind and self.version, self._watch_broke_from_error(error)
+            was_catching_up, broke = self._is_behind and self.version, self._classify_watch_error(error)
             if was_catching_up:  # a kind with a problem is not waited for, so the list is tried first
                 self.version, broke = "", broke._replace(problem="")
             self._put(broke)
@@ -111,19 +111,19 @@ class Reflector:
     def _require_same_cluster(self) -> None:
         if not self._identity:
             return
-        found = fetch_cluster_uid(self.client)
-        if not found:
+        uid = fetch_cluster_uid(self.client)
+        if not uid:
             raise ClusterError(
                 f"{self.client.who} does not show the namespace kube-system, which identifies the cluster: "
                 "allow `list` on `namespaces`"
             )
-        if found != self._identity:
+        if uid != self._identity:
             raise ClusterReplaced(
-                f"{self.client.who} is now another cluster (kube-system has the uid {found}, "
+                f"{self.client.who} is now another cluster (kube-system has the uid {uid}, "
                 f"not {self._identity}): record it under another name, with `--cluster NAME`"
             )
 
-    def _watch_broke_from_error(self, error: ClusterError) -> WatchBroke:
+    def _classify_watch_error(self, error: ClusterError) -> WatchBroke:
         cause: GapCause = "unreachable"
         since, problem = self._now(), str(error)
         match error:
@@ -195,7 +195,7 @@ class Reflector:
         """List by WatchList and return the version; empty if that fails, and pages are then used."""
         self._has_watch_list = False
         try:
-            version = self._put_initial_events(watch_list(self.client, self.collection))
+            version = self._forward_watch_list_events(watch_list(self.client, self.collection))
         except RequestRefused as error:
             if error.code == HTTPStatus.FORBIDDEN:
                 self._has_watch_list = True
@@ -206,7 +206,7 @@ class Reflector:
         self._has_watch_list = bool(version)
         return version
 
-    def _put_initial_events(self, events: Iterator[WatchEvent]) -> str:
+    def _forward_watch_list_events(self, events: Iterator[WatchEvent]) -> str:
         self._put(ListBegan(self._scope))
         part: list[Observation] = []
         size = 0
@@ -240,7 +240,6 @@ class Reflector:
 
 
 def describe_missing_rbac_rule(collection: Collection) -> str:
-    """Describe the RBAC rule that is needed to list and watch `collection`."""
     kind, namespace = collection
     role = "a ClusterRole" if namespace is None else f"a Role of namespace {namespace}"
     return f'missing in {role}: `list` and `watch` on `{kind.plural}` in API group "{kind.group}"'

@@ -47,9 +47,11 @@ class _ReflectorThread(NamedTuple):
 
 
 class Reflectors:
-    """Passes all that happens after `versions` to `put`. `failure` is an error that has ended a thread.
+    """Runs a list-and-watch thread for each kind, passing changes after `versions` to `put`.
 
     The scopes that are `awaited` are listed before all others, or else report when they have caught up.
+
+    `failure` is an error that has ended a thread.
     """
 
     def __init__(
@@ -79,7 +81,7 @@ class Reflectors:
         self._stopped = Event()
 
     def start(self, collections: Sequence[Collection], discover_every_s: float) -> None:
-        """Follow `collections`, and what later discoveries find."""
+        """Start watching `collections`, and the kinds that later discoveries find."""
         self._sync_reflectors(sorted(collections, key=lambda each: Scope.of(each) not in self._awaited))
         self._discovery = self._start_thread("discovery", lambda: self._run_discovery_loop(discover_every_s))
 
@@ -137,7 +139,7 @@ class Reflectors:
                 if not version:
                     after.wait(LIST_ORDER_TIMEOUT_S)
                 while not stopped.is_set():
-                    pause_s = reflector.step()
+                    pause_s = reflector.run_one_list_or_watch()
                     listed.set()
                     stopped.wait(pause_s)
                 listed.set()

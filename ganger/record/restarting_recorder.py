@@ -21,8 +21,8 @@ from ganger.worker.cluster import Cluster
 log = logging.getLogger("ganger.recorder")
 
 
-def has_store_gone_back(cluster: Cluster, error: GangerError) -> bool:
-    """Whether a store that went back is the cause of `error`, which may be about a lease or a lost event."""
+def has_store_lost_events(cluster: Cluster, error: GangerError) -> bool:
+    """Whether `error` means that the store has lost committed events. Records such a loss."""
     with suppress(StoreError):  # the log remembers a loss
         cluster.log.head()
     if isinstance(error, StoreWentBack):
@@ -33,7 +33,7 @@ def has_store_gone_back(cluster: Cluster, error: GangerError) -> bool:
 
 
 class RestartingRecorder:
-    """A Recorder, and a new one each time that the store goes back. Raises as a Recorder."""
+    """A Recorder that is replaced by a new one whenever the store loses events."""
 
     def __init__(
         self,
@@ -59,13 +59,12 @@ class RestartingRecorder:
         self._recorder = self._new(client)
 
     def run(self) -> None:
-        """Record until `stop`."""
         with ExitStack() as clients:
             while True:
                 try:
                     return self._recorder.run()
                 except GangerError as error:
-                    if not has_store_gone_back(self._cluster, error):
+                    if not has_store_lost_events(self._cluster, error):
                         raise
                 clients.close()  # a recorder aborts its client in the end
                 if not self._replace_recorder(clients.enter_context(closing(self._client.clone()))):
@@ -76,8 +75,7 @@ class RestartingRecorder:
         self._stopped.set()
         self._recorder.stop()
 
-    def has_listed(self) -> bool:
-        """As `Recorder.has_listed_all_kinds`."""
+    def has_listed_all_kinds(self) -> bool:
         return self._recorder.has_listed_all_kinds()
 
     def _replace_recorder(self, client: ApiClient) -> bool:
@@ -85,7 +83,7 @@ class RestartingRecorder:
         has_warned = False
         while not self._stopped.is_set():
             try:
-                self._cluster.start_over()
+                self._cluster.reload_after_store_rollback()
                 self._recorder = self._new(client)
                 break
             except (*OUTAGES, StoreWentBack) as error:

@@ -20,7 +20,7 @@ from ganger.domain.observing.observer import ObjectName, Observation, Observer, 
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.record.arrivals import Scope
-from ganger.record.logged_gaps import gaps_by_kind
+from ganger.record.logged_gaps import read_gaps_split_by_kind
 from ganger.store.recorder_pages import RecorderResumeState
 from ganger.worker.cluster import Cluster
 
@@ -76,25 +76,24 @@ class RecordWriter:
             minor_from="server" if minor else "none",
         )
         is_new = self._write_first_event(first)
-        check_same_record(cluster, identity, keep)
+        check_log_matches_recorder(cluster, identity, keep)
         written_at = self._pages.fence_earlier_recorders()
         self.written_at = None if is_new else written_at
         """When an earlier recorder last wrote, if only versions; None for a new log."""
         if cluster.lost_head is not None:
-            self._record_store_loss(cluster.lost_head.at)
+            self._record_gap_for_lost_events(cluster.lost_head.at)
             cluster.lost_head = None
 
-    def versions(self) -> dict[str, str]:
+    def resource_versions(self) -> dict[str, str]:
         """The resourceVersions that were written last, by the names that the caller gave them."""
-        return {name: version for name, version in self._load_state().versions.items() if version}
+        return {name: version for name, version in self._load_recorder_state().versions.items() if version}
 
-    def is_outdated(self, name: str) -> bool:
+    def needs_relist(self, name: str) -> bool:
         """Whether the objects up to the version `name` were read by other rules, so that a list is needed."""
-        return self._load_state().revisions.get(name) != OBSERVER_REVISION
+        return self._load_recorder_state().revisions.get(name) != OBSERVER_REVISION
 
-    def count(self, api_group: str, kind: str, namespace: str | None) -> int:
-        """Return how many objects of a kind the observer knows."""
-        return len(set(self._object_names(api_group, kind, namespace)))
+    def count_known_objects(self, api_group: str, kind: str, namespace: str | None) -> int:
+        return len(set(self._known_object_names(api_group, kind, namespace)))
 
     def write(
         self,
@@ -104,14 +103,14 @@ class RecordWriter:
         *,
         listing: bool = False,
     ) -> list[Event]:
-        """Commit `facts`, what is new in `observations`, and `versions` together. "" drops a version.
+        """Commit `facts`, what is new in `observations`, and resourceVersions at once; "" drops one.
 
         An observation that the fold cannot take becomes NotUnderstood, and the others are written.
         `listing` means that they have a part of a list, within which no snapshot is needed.
         """
         refused: dict[int, BaseException] = {}
         while True:
-            memory, self._memory = self._load_state(), None
+            memory, self._memory = self._load_recorder_state(), None
             now, observer = self._cluster.clock.now(), memory.observer
             payloads, starts = list(facts), []
             reconciled = self._reconciler(self._cluster.state)
@@ -132,7 +131,7 @@ class RecordWriter:
 
     def begin_list(self, api_group: str, kind: str, namespace: str | None = None) -> None:
         """Note that a list begins, or begins again. Its objects go to `write`."""
-        self._unlisted.update(self._object_names(api_group, kind, namespace))
+        self._unlisted.update(self._known_object_names(api_group, kind, namespace))
 
     def end_list(
         self,
@@ -143,7 +142,7 @@ class RecordWriter:
         facts: Sequence[Payload] = (),
     ) -> list[Event]:
         """Complete a list: delete the objects that were not written since it began."""
-        gone = sorted(self._unlisted.intersection(self._object_names(api_group, kind, namespace)))
+        gone = sorted(self._unlisted.intersection(self._known_object_names(api_group, kind, namespace)))
         try:
             return self.write(list(map(deletion_observation, gone)), versions, facts)
         except BaseException:
@@ -162,21 +161,23 @@ class RecordWriter:
         cluster.refresh()
         return False
 
-    def _record_store_loss(self, seen_at: int) -> None:
+    def _record_gap_for_lost_events(self, seen_at: int) -> None:
         """Commit a gap for a store that went back, and that each kind needs a list, also after a restart."""
-        names = list(self.versions())
+        names = list(self.resource_versions())
         for name in names:
-            self._load_state().revisions[name] = 0
+            self._load_recorder_state().revisions[name] = 0
         if self.written_at is None:  # the whole log is gone
             kinds, since, until = {NODE.plural, POD.plural}, seen_at, self._cluster.clock.now()
         else:  # the recorder ends this gap, like those that are open already
-            unended = {gap.kinds[0] for _, gap in gaps_by_kind(self._cluster.log) if gap.until is None}
+            unended = {
+                gap.kinds[0] for _, gap in read_gaps_split_by_kind(self._cluster.log) if gap.until is None
+            }
             kinds = {Scope.from_name(name).resource for name in names} - unended
             since, until = self.written_at, None
         gap = NotWatched(cause="store", kinds=tuple(sorted(kinds)), lost=True, since=since, until=until)
         self.write((), {}, [gap] if kinds else [])
 
-    def _load_state(self) -> _RecorderState:
+    def _load_recorder_state(self) -> _RecorderState:
         if self._memory is None:
             journal = Journal(self._pages.read_pages())
             observer = Observer(
@@ -213,13 +214,13 @@ class RecordWriter:
         self._memory = memory
         return events
 
-    def _object_names(self, api_group: str, kind: str, namespace: str | None) -> list[ObjectName]:
+    def _known_object_names(self, api_group: str, kind: str, namespace: str | None) -> list[ObjectName]:
         prefix = "" if namespace is None else f"{namespace}/"
-        keys = self._load_state().observer.known_keys(api_group, kind)
+        keys = self._load_recorder_state().observer.known_keys(api_group, kind)
         return [(api_group, kind, key) for key in keys if key.startswith(prefix)]
 
 
-def check_same_record(cluster: Cluster, identity: str, keep: Keep) -> None:
+def check_log_matches_recorder(cluster: Cluster, identity: str, keep: Keep) -> None:
     """Raise Forbidden unless the log is of the cluster with this `identity`, and has the same `keep`."""
     observed = cluster.state.observed
     if observed is None:

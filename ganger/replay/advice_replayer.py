@@ -1,4 +1,4 @@
-"""Makes the advice of a log again, each on the State of its snapshot."""
+"""Recomputes the placement advice in a log, each on the State that it was based on."""
 
 from collections.abc import Iterable
 from itertools import dropwhile
@@ -22,7 +22,7 @@ class AdviceReplayer:
         self._next: tuple[int, Advised] | None = None
         self._made: dict[int, Advised | None] = {}
 
-    def replay_due(self) -> None:
+    def recompute_for_current_state(self) -> None:
         """Make the advice that was based on the current State. Call this before each event is folded."""
         while self._state.observed is not None:
             self._next = self._next or next(self._advice, None)
@@ -31,6 +31,6 @@ class AdviceReplayer:
             (position, advice), self._next = self._next, None
             self._made[position] = recompute_advice(self._state, advice)
 
-    def take(self, position: int) -> Advised | None:
+    def pop_recomputed(self, position: int) -> Advised | None:
         """Pop the recomputed advice for `position`; None if there should be none."""
         return self._made.pop(position, None)

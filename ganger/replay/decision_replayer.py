@@ -14,8 +14,6 @@ from ganger.store.chain import StoredEvent
 
 @dataclass(frozen=True)
 class LoggedAttempt:
-    """An attempt, and its position in the log."""
-
     position: int
     payload: GroupAttempted
 
@@ -45,30 +43,33 @@ class DecisionReplayer:
         """Positions and times of these attempts, by the position of their snapshot."""
         self._decided: dict[int, _UncommittedDecision] = {}
         for stored in attempts:
-            attempt = read_attempt(stored)
+            attempt = decode_logged_attempt(stored)
             if state.position <= attempt.payload.snapshot < stored.position - 1:
                 self._early.setdefault(attempt.payload.snapshot, []).append(
                     (attempt.position, attempt.payload.at)
                 )
 
-    def replay_due(self) -> None:
+    def redecide_for_current_state(self) -> None:
         """Repeat the decisions based on the current State. Call this before each event is folded."""
         for position, at in self._early.pop(self._state.position, ()):
             self._decided[position] = _UncommittedDecision(decide(self._state, at))
 
-    def check_conflicts(self, event: Event) -> None:
-        """Mark the decisions that `event` invalidates. Call this after `replay_due`, before the fold."""
+    def mark_invalidated_decisions(self, event: Event) -> None:
+        """Mark the decisions that `event` invalidates.
+
+        Call this after `redecide_for_current_state`, before the fold.
+        """
         for early in self._decided.values():
             if early.overtaken is None and not early.is_valid_after(event, self._state):
                 early.overtaken = event.position
 
-    def conflict_position(self, attempt: LoggedAttempt) -> int | None:
+    def invalidating_event_position(self, attempt: LoggedAttempt) -> int | None:
         """The position of an event that made `attempt` invalid before its commit, if there is one."""
         early = self._decided.get(attempt.position)
         return None if early is None else early.overtaken
 
-    def expected_batch(self, attempt: LoggedAttempt) -> tuple[Payload, ...]:
-        """The events that `attempt`, the next event, and its batch should have; none if nothing was due."""
+    def redecided_payloads(self, attempt: LoggedAttempt) -> tuple[Payload, ...]:
+        """Return the events of deciding `attempt`, the next event, again; none if nothing was due."""
         early = self._decided.pop(attempt.position, None)
         decision = decide(self._state, attempt.payload.at) if early is None else early.decision
         return (
@@ -76,6 +77,6 @@ class DecisionReplayer:
         )
 
 
-def read_attempt(stored: StoredEvent) -> LoggedAttempt:
+def decode_logged_attempt(stored: StoredEvent) -> LoggedAttempt:
     """The decoded attempt. Raises CorruptLog if `stored` is another event."""
     return LoggedAttempt(stored.position, decode_attempt(stored))

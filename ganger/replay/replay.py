@@ -38,7 +38,7 @@ from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.replay.advice_replayer import AdviceReplayer
-from ganger.replay.decision_replayer import DecisionReplayer, LoggedAttempt, read_attempt
+from ganger.replay.decision_replayer import DecisionReplayer, LoggedAttempt, decode_logged_attempt
 from ganger.store.beginnings import LogStart
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, StoredEvent
 from ganger.store.files.archive import read_archive
@@ -92,7 +92,6 @@ class StoredLog:
         self.log = log
 
     def beginning(self) -> LogStart | None:
-        """Return the State at which the log begins; None if it begins at position 1."""
         return self.log.read_start()
 
     def events(self) -> Iterator[StoredEvent]:
@@ -100,7 +99,6 @@ class StoredLog:
         return self.log.read()
 
     def attempts(self) -> Iterator[StoredEvent]:
-        """The GroupAttempted events, oldest first."""
         return self.log.events_of_type(ATTEMPT, after=self.log.position_before_start())
 
 
@@ -126,7 +124,6 @@ class ArchivedLog:
             yield from read_archive(read_lines(source)).events
 
     def attempts(self) -> Iterator[StoredEvent]:
-        """The GroupAttempted events, oldest first."""
         return (event for event in self.events() if event.type == ATTEMPT)
 
 
@@ -238,20 +235,20 @@ class _Replay:
     def run(self, progress: ProgressCallback | None) -> ReplayResult:
         divergence = None
         for stored in self._source.events():
-            self._again.replay_due()
-            self._advice.replay_due()
+            self._again.redecide_for_current_state()
+            self._advice.recompute_for_current_state()
             divergence = self._compare_event(stored, self._checker.check(stored))
             if divergence is not None:
                 break
             event = EVENT_READER.decode_event(stored.type, stored.line)
-            self._again.check_conflicts(event)
+            self._again.mark_invalidated_decisions(event)
             fold(self._state, (event,))
             self._compare_snapshot(stored)
             if progress is not None and stored.position % _PROGRESS_EVERY == 0:
                 progress(stored.position)
         else:
             divergence = self._missing_event_divergence()
-        if divergence is not None and _has_only_unknown_claims(self._state):
+        if divergence is not None and _has_claims_but_no_claim_objects(self._state):
             divergence = msgspec.structs.replace(divergence, claims_unknown=True)
         if progress is not None:
             progress(self._state.position)
@@ -276,23 +273,23 @@ class _Replay:
             left = self._missing_event_divergence()
             if left is not None:
                 return left
-            self._attempt = read_attempt(stored)
+            self._attempt = decode_logged_attempt(stored)
             self._batch = None
-            if not self._should_replay(self._attempt.payload):
+            if not self._should_replay_else_count(self._attempt.payload):
                 self._folded_batch = envelope.batch
                 return None
             self._attempts += 1
             self._batch = envelope.batch
-            if (late := self._again.conflict_position(self._attempt)) is not None:
+            if (late := self._again.invalidating_event_position(self._attempt)) is not None:
                 payload = bytes(envelope.payload)
                 return build_divergence(stored.position, payload, None, self._attempt, overtaken=late)
-            self._expected = deque(self._again.expected_batch(self._attempt))
+            self._expected = deque(self._again.redecided_payloads(self._attempt))
         elif envelope.batch != self._batch:
             is_observed = stored.type == PodNominated.__name__ and self._state.observed is not None
             if stored.type in DECISION_TYPES and not is_observed and envelope.batch != self._folded_batch:
                 return build_divergence(stored.position, bytes(envelope.payload), None)
             return self._missing_event_divergence()
-        recorded = self._recorded_payload(stored, envelope)
+        recorded = self._payload_in_current_format(stored, envelope)
         if not self._expected:
             return build_divergence(stored.position, recorded, None, self._attempt)
         decided = self._expected.popleft()
@@ -302,27 +299,25 @@ class _Replay:
         return build_divergence(stored.position, recorded, _encode(decided), self._attempt, types=types)
 
     def _compare_advice(self, stored: StoredEvent, envelope: Envelope) -> Divergence | None:
-        advice, again = decode_advice(stored), self._advice.take(stored.position)
-        if not self._should_replay(advice):
+        advice, again = decode_advice(stored), self._advice.pop_recomputed(stored.position)
+        if not self._should_replay_else_count(advice):
             return None
         self._attempts += 1
         recorded, decided = (
-            self._recorded_payload(stored, envelope),
+            self._payload_in_current_format(stored, envelope),
             None if again is None else _encode(again),
         )
         if recorded == decided:
             return None
         found = build_divergence(stored.position, recorded, decided)
-        return _with_decision_fields(found, advice)
+        return _with_entity_and_scheduler(found, advice)
 
-    def _recorded_payload(self, stored: StoredEvent, envelope: Envelope) -> bytes:
-        """The payload of `stored`, encoded by this program."""
+    def _payload_in_current_format(self, stored: StoredEvent, envelope: Envelope) -> bytes:
         if envelope.version == VERSIONS[stored.type]:
             return bytes(envelope.payload)
         return _encode(EVENT_READER.decode_event(stored.type, stored.line).payload)
 
-    def _should_replay(self, attempt: GroupAttempted | Advised) -> bool:
-        """Whether to repeat `attempt`. If not, it is counted."""
+    def _should_replay_else_count(self, attempt: GroupAttempted | Advised) -> bool:
         if not is_replayed_by_default(attempt.scheduler):
             self._elsewhere[attempt.scheduler] = self._elsewhere.get(attempt.scheduler, 0) + 1
             if not self._against_current:
@@ -342,7 +337,6 @@ class _Replay:
         )
 
     def _compare_snapshot(self, stored: StoredEvent) -> None:
-        """Compare the snapshot at the position of `stored`, if the store has one."""
         while self._unchecked and self._unchecked[-1] <= stored.position:
             position = self._unchecked.pop()
             assert self._snapshots is not None
@@ -358,14 +352,13 @@ class _Replay:
                 self._bad.append(BadSnapshot(position, fault))
 
 
-def _has_only_unknown_claims(state: State) -> bool:
+def _has_claims_but_no_claim_objects(state: State) -> bool:
     return state.claims.any_pending_pod_has_claims and not any(
         kind.name in state.other_objects for kind in CLAIM_KINDS
     )
 
 
-def snapshots_of(log: EventLog) -> Snapshots:
-    """The snapshots of `log` in this program's format."""
+def snapshot_store_of(log: EventLog) -> Snapshots:
     return Snapshots(log.store, log.stream, format=FORMAT)
 
 
@@ -382,7 +375,7 @@ def build_divergence(
 
     `types` are those of the recorded and the decided event.
     """
-    old, new = _flatten_payload(recorded), _flatten_payload(decided)
+    old, new = _leaf_values_by_path(recorded), _leaf_values_by_path(decided)
     if types is not None:
         old["(type)"], new["(type)"] = (_encode(name).decode() for name in types)
     divergence = Divergence(
@@ -397,10 +390,10 @@ def build_divergence(
             if old.get(path) != new.get(path)
         ),
     )
-    return divergence if attempt is None else _with_decision_fields(divergence, attempt.payload)
+    return divergence if attempt is None else _with_entity_and_scheduler(divergence, attempt.payload)
 
 
-def _with_decision_fields(divergence: Divergence, decision: GroupAttempted | Advised) -> Divergence:
+def _with_entity_and_scheduler(divergence: Divergence, decision: GroupAttempted | Advised) -> Divergence:
     return msgspec.structs.replace(
         divergence,
         entity=decision.entity,
@@ -410,22 +403,22 @@ def _with_decision_fields(divergence: Divergence, decision: GroupAttempted | Adv
     )
 
 
-def _flatten_payload(payload: bytes | None) -> dict[str, str]:
+def _leaf_values_by_path(payload: bytes | None) -> dict[str, str]:
     """The values in a payload that are not lists or objects, as JSON, by path such as `groups[0].minimum`."""
     leaves: dict[str, str] = {}
 
-    def walk(path: str, value: Any) -> None:
+    def collect_leaves(path: str, value: Any) -> None:
         if isinstance(value, dict) and value:
             for name, part in value.items():
-                walk(f"{path}.{name}" if path else name, part)
+                collect_leaves(f"{path}.{name}" if path else name, part)
         elif isinstance(value, list) and value:
             for number, part in enumerate(value):
-                walk(f"{path}[{number}]", part)
+                collect_leaves(f"{path}[{number}]", part)
         else:
             leaves[path] = _encode(value).decode()
 
     if payload is not None:
-        walk("", msgspec.json.decode(payload))
+        collect_leaves("", msgspec.json.decode(payload))
     return leaves
 
 

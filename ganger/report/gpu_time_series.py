@@ -21,7 +21,7 @@ from ganger.domain.kube.times import LATEST, parse_rfc3339
 from ganger.domain.kube.wording import guessed_gpu_shares_note
 from ganger.history.timeline import GpusInTime, Timeline, TimelineMoment
 from ganger.report.projection import build_projection
-from ganger.report.rows import GpuPeriod, JobRow, Projection, capacity_periods, steps_with_periods
+from ganger.report.rows import GpuPeriod, JobRow, Projection, capacity_periods, capacity_steps_with_periods
 from ganger.report.tracker import FORMAT
 from ganger.store.errors import StoreError
 from ganger.store.report_cache import ReportCache
@@ -41,32 +41,32 @@ NOT_COUNTED_NOTE: Final = (
 
 
 class MomentsWithGpus(NamedTuple):
-    """Moments with their `gpus`. `guessed` is a sentence about shares of cards that are guesses, or empty."""
+    """Timeline moments with GPU counts. `guessed` is a note on guessed shares of cards, or empty."""
 
     moments: list[TimelineMoment]
     guessed: str
 
 
-def timeline_with_gpus(cluster: Cluster, timeline: Timeline, *, is_asked: bool = False) -> Timeline:
+def add_gpu_counts_to_timeline(cluster: Cluster, timeline: Timeline, *, is_asked: bool = False) -> Timeline:
     """Return `timeline` with the `gpus` of its moments, or else with a note."""
-    counted = moments_with_gpus(cluster, timeline.moments, is_asked=is_asked)
+    counted = add_gpu_counts_to_moments(cluster, timeline.moments, is_asked=is_asked)
     if counted is None:
         return replace(timeline, notes=(*timeline.notes, NOT_COUNTED_NOTE))
     notes = (*timeline.notes, counted.guessed) if counted.guessed else timeline.notes
     return replace(timeline, moments=tuple(counted.moments), notes=notes)
 
 
-def moments_with_gpus(
+def add_gpu_counts_to_moments(
     cluster: Cluster, moments: Sequence[TimelineMoment], *, is_asked: bool = False
 ) -> MomentsWithGpus | None:
     """Add GPUs to `moments`, whose times ascend. None if that takes long, unless it `is_asked` for."""
     times = [parse_rfc3339(each.time) for each in moments]
-    if not is_asked and _projection_cost(cluster, times[0]) > MAX_PROJECTION_COST:
+    if not is_asked and _estimate_events_to_project(cluster, times[0]) > MAX_PROJECTION_COST:
         return None
     projection = build_projection(cluster, times[0], times[-1])
-    allocatable = sample_gpus(capacity_periods(projection.capacity), times)
-    in_use = sample_gpus((each for job in projection.jobs for each in job.allocated), times)
-    waiting = sample_gpus((each for job in projection.jobs for each in job.waiting), times)
+    allocatable = gpu_totals_at_times(capacity_periods(projection.capacity), times)
+    in_use = gpu_totals_at_times((each for job in projection.jobs for each in job.allocated), times)
+    waiting = gpu_totals_at_times((each for job in projection.jobs for each in job.waiting), times)
     counted = [
         replace(
             moment,
@@ -76,25 +76,24 @@ def moments_with_gpus(
         )
         for moment, has, uses, waits in zip(moments, allocatable, in_use, waiting, strict=True)
     ]
-    return MomentsWithGpus(counted, describe_guessed_shares(projection, times[0], times[-1]))
+    return MomentsWithGpus(counted, describe_guessed_gpu_shares(projection, times[0], times[-1]))
 
 
-def describe_guessed_shares(projection: Projection, begin: int, end: int) -> str:
+def describe_guessed_gpu_shares(projection: Projection, begin: int, end: int) -> str:
     """A sentence about the shares of cards between two times that are guesses; empty without any."""
-    return guessed_gpu_shares_note(_unknown_shares(projection, begin, end))
+    return guessed_gpu_shares_note(_resources_with_guessed_share(projection, begin, end))
 
 
-def _unknown_shares(projection: Projection, begin: int, end: int) -> Iterator[str]:
+def _resources_with_guessed_share(projection: Projection, begin: int, end: int) -> Iterator[str]:
     """Yield the resources with a guessed share, of nodes and jobs that have GPUs from `begin` to `end`."""
-    of_nodes = ((step.unknown, [period]) for step, period in steps_with_periods(projection.capacity))
+    of_nodes = ((step.unknown, [period]) for step, period in capacity_steps_with_periods(projection.capacity))
     of_jobs = ((job.unknown, job.allocated) for job in projection.jobs)
     for names, periods in chain(of_nodes, of_jobs):
         if names and any(each.begin <= end and (each.end is None or each.end > begin) for each in periods):
             yield from names
 
 
-def _projection_cost(cluster: Cluster, since: int) -> int:
-    """Estimate how long the projection from `since` on takes, in events."""
+def _estimate_events_to_project(cluster: Cluster, since: int) -> int:
     if isinstance(cluster, ListedCluster):
         return cluster.position
     log, pods = cluster.log, len(cluster.state.pods)
@@ -111,8 +110,7 @@ def _projection_cost(cluster: Cluster, since: int) -> int:
     return log.head().position - begins + pods
 
 
-def sample_gpus(periods: Iterable[GpuPeriod], times: Sequence[int]) -> list[Gpus]:
-    """The sum of the periods that last at each of `times`."""
+def gpu_totals_at_times(periods: Iterable[GpuPeriod], times: Sequence[int]) -> list[Gpus]:
     steps = [0] * (len(times) + 1)
     for each in periods:
         steps[bisect_left(times, each.begin)] += each.gpus
@@ -126,8 +124,8 @@ def sample_gpus(periods: Iterable[GpuPeriod], times: Sequence[int]) -> list[Gpus
 # A mean, unlike a sample, misses no short job: the area under a series is the GPU-hours of the report.
 
 
-class Series(NamedTuple):
-    """Each list has the mean number of GPUs from one edge to the next.
+class MeanGpuSeries(NamedTuple):
+    """The mean numbers of allocated, waiting and allocatable GPUs in each interval of a chart.
 
     `allocated` is by namespace, the largest first. It lacks the namespaces that had no GPUs.
     """
@@ -137,8 +135,10 @@ class Series(NamedTuple):
     allocatable: Sequence[float]
 
 
-def mean_gpu_series(projection: Projection, edges: Sequence[int], is_shown: Callable[[str], bool]) -> Series:
-    """The series of the namespaces that are shown. `edges` are at least two ascending times."""
+def mean_gpu_series(
+    projection: Projection, edges: Sequence[int], is_shown: Callable[[str], bool]
+) -> MeanGpuSeries:
+    """Return the mean GPUs between `edges`, at least two ascending times, for the shown namespaces."""
     allocated, waiting = defaultdict[str, list[GpuPeriod]](list), defaultdict[str, list[GpuPeriod]](list)
     for job in projection.jobs:
         allocated[job.namespace] += job.allocated
@@ -146,16 +146,18 @@ def mean_gpu_series(projection: Projection, edges: Sequence[int], is_shown: Call
     shown = list(filter(is_shown, allocated))
     areas = {name: _gpu_time_per_interval(allocated[name], edges) for name in shown}
 
-    def means(columns: Iterable[int]) -> list[float]:
+    def mean_gpus_per_interval(columns: Iterable[int]) -> list[float]:
         return [
             area / ((end - begin) * CARD) for area, (begin, end) in zip(columns, pairwise(edges), strict=True)
         ]
 
     largest_first = sorted(shown, key=lambda name: (-sum(areas[name]), name))
-    return Series(
-        {name: means(areas[name]) for name in largest_first if any(areas[name])},
-        means(_gpu_time_per_interval((each for name in shown for each in waiting[name]), edges)),
-        means(_gpu_time_per_interval(capacity_periods(projection.capacity), edges)),
+    return MeanGpuSeries(
+        {name: mean_gpus_per_interval(areas[name]) for name in largest_first if any(areas[name])},
+        mean_gpus_per_interval(
+            _gpu_time_per_interval((each for name in shown for each in waiting[name]), edges)
+        ),
+        mean_gpus_per_interval(_gpu_time_per_interval(capacity_periods(projection.capacity), edges)),
     )
 
 
@@ -191,7 +193,7 @@ class Level(NamedTuple):
     queued: float = 0
 
 
-def gpu_levels_at(
+def gpu_supply_and_demand_at(
     projection: Projection, times: Sequence[int], is_shown: Callable[[str], bool]
 ) -> list[Level]:
     """Return the GPUs at the ascending `times`. Only waiting GPUs are limited to the shown namespaces."""
@@ -200,11 +202,11 @@ def gpu_levels_at(
         capacity_periods(projection.capacity),
         (each for job in projection.jobs for each in job.allocated),
         (each for job in shown for each in job.waiting),
-        (each for job in shown for each in _periods_before(job.admitted, job.waiting)),
+        (each for job in shown for each in _clip_periods_before(job.admitted, job.waiting)),
     )
     return [
         Level(*map(to_card_count, sums))
-        for sums in zip(*(sample_gpus(each, times) for each in layers), strict=True)
+        for sums in zip(*(gpu_totals_at_times(each, times) for each in layers), strict=True)
     ]
 
 
@@ -215,17 +217,19 @@ def job_counts_at(
     shown = [job for job in projection.jobs if is_shown(job.namespace)]
     layers = (
         (GpuPeriod(job.started, job.ended, 1) for job in shown if job.started is not None),
-        (each for job in shown for each in _periods_before(job.started, [_lifetime_period(job)])),
-        (each for job in shown for each in _periods_before(job.admitted, [_lifetime_period(job)])),
+        (each for job in shown for each in _clip_periods_before(job.started, [_lifetime_period(job)])),
+        (each for job in shown for each in _clip_periods_before(job.admitted, [_lifetime_period(job)])),
     )
-    return [Level(0, *sums) for sums in zip(*(sample_gpus(each, times) for each in layers), strict=True)]
+    return [
+        Level(0, *sums) for sums in zip(*(gpu_totals_at_times(each, times) for each in layers), strict=True)
+    ]
 
 
 def _lifetime_period(job: JobRow) -> GpuPeriod:
     return GpuPeriod(job.created, job.ended, 1)
 
 
-def _periods_before(time: int | None, periods: Iterable[GpuPeriod]) -> Iterator[GpuPeriod]:
+def _clip_periods_before(time: int | None, periods: Iterable[GpuPeriod]) -> Iterator[GpuPeriod]:
     """The parts of `periods` before `time`; all of them if that is None."""
     for each in periods:
         end = min(LATEST if edge is None else edge for edge in (time, each.end))

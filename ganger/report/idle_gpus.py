@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import TypeAlias
 
 from ganger.domain.gpus.cards import GpuNeed, Gpus
-from ganger.report.rows import CapacityStep, GpuPeriod, JobRow, NodeHealth, steps_with_periods
+from ganger.report.rows import CapacityStep, GpuPeriod, JobRow, NodeHealth, capacity_steps_with_periods
 
 
 class MaxFlow:
@@ -31,35 +31,35 @@ class MaxFlow:
         self._received.append({})
         return len(self._room) - 1
 
-    def add_to_source(self, source: int, amount: int) -> None:
+    def add_source_supply(self, source: int, amount: int) -> None:
         """Add to a source's supply. As for a sink, `amount` can be negative, down to all that it has."""
         for sink in self._links[source] if amount < 0 else ():
             lacking = -amount - self._unsent.get(source, 0)
             if lacking <= 0:
                 break
-            self._send(source, sink, -min(lacking, self._received[sink].get(source, 0)))
-        _add_amount(self._unsent, source, amount)
+            self._add_flow(source, sink, -min(lacking, self._received[sink].get(source, 0)))
+        _add_and_drop_if_zero(self._unsent, source, amount)
 
-    def add_to_sink(self, sink: int, amount: int) -> None:
+    def add_sink_capacity(self, sink: int, amount: int) -> None:
         self._room[sink] += amount
         self._all_room += amount
         while self._room[sink] < 0:
             source, received = next(iter(self._received[sink].items()))
-            self._send(source, sink, -min(received, -self._room[sink]))
+            self._add_flow(source, sink, -min(received, -self._room[sink]))
 
     def maximize(self) -> int:
-        while self._unsent and self._all_room and self._augment():
+        while self._unsent and self._all_room and self._augment_shortest_path():
             pass
         return self._total
 
-    def _send(self, source: int, sink: int, amount: int) -> None:
-        _add_amount(self._unsent, source, -amount)
-        _add_amount(self._received[sink], source, amount)
+    def _add_flow(self, source: int, sink: int, amount: int) -> None:
+        _add_and_drop_if_zero(self._unsent, source, -amount)
+        _add_and_drop_if_zero(self._received[sink], source, amount)
         self._room[sink] -= amount
         self._all_room -= amount
         self._total += amount
 
-    def _augment(self) -> bool:
+    def _augment_shortest_path(self) -> bool:
         """Send more along a shortest path, on which other sources change sinks. False if there is none."""
         came_by: dict[int, int | None] = dict.fromkeys(self._unsent)
         came_from: dict[int, int] = {}
@@ -70,7 +70,7 @@ class MaxFlow:
                     continue
                 came_from[sink] = source
                 if self._room[sink]:
-                    self._send_along_path(sink, came_from, came_by)
+                    self._add_flow_along_path(sink, came_from, came_by)
                     return True
                 for other in self._received[sink]:
                     if other not in came_by:
@@ -78,17 +78,19 @@ class MaxFlow:
                         queue.append(other)
         return False
 
-    def _send_along_path(self, last: int, came_from: dict[int, int], came_by: dict[int, int | None]) -> None:
+    def _add_flow_along_path(
+        self, last: int, came_from: dict[int, int], came_by: dict[int, int | None]
+    ) -> None:
         moves, amount = [(came_from[last], last, 1)], self._room[last]
         while (sink := came_by[source := moves[-1][0]]) is not None:
             amount = min(amount, self._received[sink][source])
             moves += (source, sink, -1), (came_from[sink], sink, 1)
         amount = min(amount, self._unsent[source])
         for source, sink, sign in moves:
-            self._send(source, sink, sign * amount)
+            self._add_flow(source, sink, sign * amount)
 
 
-def _add_amount(amounts: dict[int, int], key: int, amount: int) -> None:
+def _add_and_drop_if_zero(amounts: dict[int, int], key: int, amount: int) -> None:
     if total := amounts.get(key, 0) + amount:
         amounts[key] = total
     else:
@@ -100,7 +102,7 @@ _Sinks: TypeAlias = tuple[tuple[str, Gpus, int], ...]
 """A node's resources ("" for all its GPUs), each with its GPUs and the number of its sink."""
 
 
-def idle_gpu_time(
+def idle_gpu_time_while_jobs_wait(
     capacity: Sequence[CapacityStep],
     jobs: Sequence[JobRow],
     waiting: Iterable[JobRow],
@@ -114,19 +116,19 @@ def idle_gpu_time(
     )
     for job in waiting:
         for period in job.waiting:
-            for at, sign in _edges_in_window(period, window):
+            for at, sign in _clipped_start_and_end(period, window):
                 wanted[at].append((sources.setdefault(job.asks, len(sources)), sign * period.gpus))
     if not wanted:
         return 0
     for job in jobs:
         for period in job.allocated:
-            for at, sign in _edges_in_window(period, window):
+            for at, sign in _clipped_start_and_end(period, window):
                 used[at].append((period, sign * period.gpus))
     flow, steps = MaxFlow(), defaultdict[int, list[tuple[str, _Sinks]]](list)
     reach = _NodeMatcher(list(sources), flow)
-    for step, period in steps_with_periods(capacity):
-        for at, _ in list(_edges_in_window(period, window))[:1]:
-            steps[at].append((step.node, reach.sinks_of(step)))
+    for step, period in capacity_steps_with_periods(capacity):
+        for at, _ in list(_clipped_start_and_end(period, window))[:1]:
+            steps[at].append((step.node, reach.cached_flow_sinks(step)))
 
     nodes, total, before = defaultdict[str, _Node](_Node), 0, window[0]
     for at in sorted({*wanted, *used, *steps}):
@@ -137,11 +139,11 @@ def idle_gpu_time(
             node = nodes[period.node]
             node.update_free_gpus(flow, node.sinks, period.resource, gpus)
         for source, gpus in wanted.get(at, ()):
-            flow.add_to_source(source, gpus)
+            flow.add_source_supply(source, gpus)
     return total
 
 
-def _edges_in_window(period: GpuPeriod, window: tuple[int, int]) -> tuple[tuple[int, int], ...]:
+def _clipped_start_and_end(period: GpuPeriod, window: tuple[int, int]) -> tuple[tuple[int, int], ...]:
     """Return when the part of `period` in `window` begins and ends, with 1 and -1."""
     begin = max(period.begin, window[0])
     end = window[1] if period.end is None else min(period.end, window[1])
@@ -163,9 +165,9 @@ class _Node:
         for key in {"", resource}:
             self._used[key] += more_used
         for sink, gpus in self._free_gpus_by_sink():
-            flow.add_to_sink(sink, gpus)
+            flow.add_sink_capacity(sink, gpus)
         for sink, gpus in before:
-            flow.add_to_sink(sink, -gpus)
+            flow.add_sink_capacity(sink, -gpus)
 
     def _free_gpus_by_sink(self) -> list[tuple[int, Gpus]]:
         return [(sink, gpus - self._used[key]) for key, gpus, sink in self.sinks if gpus > self._used[key]]
@@ -184,7 +186,7 @@ class _NodeMatcher:
                 self._by_label[need.node_selector[0] if need.node_selector else None].append((source, need))
         self._names_nodes = any(need.selects_by_node_name for asks in sources for need in asks)
 
-    def sinks_of(self, step: CapacityStep) -> _Sinks:
+    def cached_flow_sinks(self, step: CapacityStep) -> _Sinks:
         if step.health is not NodeHealth.SCHEDULABLE or not step.gpus:
             return ()
         kind = (
@@ -196,10 +198,10 @@ class _NodeMatcher:
             step.by_resource,
         )
         if kind not in self._known:
-            self._known[kind] = tuple(self._match_sinks(step))
+            self._known[kind] = tuple(self._build_flow_sinks(step))
         return self._known[kind]
 
-    def _match_sinks(self, step: CapacityStep) -> Iterator[tuple[str, Gpus, int]]:
+    def _build_flow_sinks(self, step: CapacityStep) -> Iterator[tuple[str, Gpus, int]]:
         labels, offers = dict(step.labels), dict(step.offers)
         near = (each for label in (None, *step.labels) for each in self._by_label.get(label, ()))
         met = [

@@ -38,7 +38,7 @@ class OpenJobs(msgspec.Struct):
 
 
 class JobIndex:
-    """An index over `open_jobs`, which it changes. `job_of` has the job of each member, by its subject."""
+    """An index of the open jobs, which it also changes. `job_of` has the job of each Pod or part."""
 
     def __init__(self, state: State, open_jobs: OpenJobs) -> None:
         self._state, self._kept = state, open_jobs
@@ -54,7 +54,7 @@ class JobIndex:
     def jobs(self) -> Iterable[TrackedJob]:
         return self._kept.jobs.values()
 
-    def mark_changed(self, job: TrackedJob, at: int) -> None:
+    def mark_job_changed(self, job: TrackedJob, at: int) -> None:
         self._kept.unsettled[job.id] = None
         if at > job.changed:
             job.changed = at
@@ -62,7 +62,7 @@ class JobIndex:
     def find_or_create_job(self, subject: str, maker: OwnerMetadata) -> TrackedJob:
         """Return the job of a member. For the object of a job, `maker` is that object itself."""
         if not (maker.owners or maker.labels):
-            return self._job_without_owner(subject)
+            return self._job_for_ownerless_member(subject)
         namespace, unseen = subject.split("/")[1], list[str]()
         if maker.owners and subject not in self.job_of:  # most often the owner is a member already
             kind, name, uid = maker.owners[0]
@@ -71,19 +71,23 @@ class JobIndex:
             if job is not None and job.parts[owner].maker.owners[0].uid == uid:
                 return job
 
-        def maker_of(pod: str) -> OwnerMetadata | None:
+        def owners_of_known_pod(pod: str) -> OwnerMetadata | None:
             if pod not in self.job_of:
                 unseen.append(pod)
                 return None
             return self.job_of[pod].pods[pod].maker
 
-        node = OwnerChains(namespace, partial(self._find_job_object, namespace), maker_of).owning_job(maker)
+        node = OwnerChains(
+            namespace, partial(self._find_job_object, namespace), owners_of_known_pod
+        ).owning_job(maker)
         if node is None:
-            job = self._job_without_owner(subject)
+            job = self._job_for_ownerless_member(subject)
         else:
             *below, top = node.owner_chain
             run = below[-1] if below and top.ref.kind in JOB_CREATOR_KINDS else top
-            job = self._job_named(f"{run.ref.kind}/{namespace}/{run.ref.name}", run.owner.uid)
+            job = self._find_or_create_job_by_name(
+                f"{run.ref.kind}/{namespace}/{run.ref.name}", run.owner.uid
+            )
             if run is not top and top.read is not None:
                 job.labels = (top.read.manifest["metadata"].get("labels") or {}) | job.labels
         for pod in unseen:
@@ -92,20 +96,20 @@ class JobIndex:
                 self._awaiting.setdefault(pod, []).append(job)
         return job
 
-    def _job_without_owner(self, subject: str) -> TrackedJob:
+    def _job_for_ownerless_member(self, subject: str) -> TrackedJob:
         state, (kind, _, key) = self._state, subject.partition("/")
         record = state.pods[key] if kind == POD.name else state.groups_of_kind(kind)[key]
         if isinstance(record, Pod) and (job := self.job_of.get(f"{POD_GROUP}/{record.group}")) is not None:
             return job
         root = root_group_of(state, record) or record
-        return self.job_of.get(root.subject) or self._job_named(root.subject, root.uid)
+        return self.job_of.get(root.subject) or self._find_or_create_job_by_name(root.subject, root.uid)
 
     def _find_job_object(self, namespace: str, named: tuple[str, str]) -> ReadObject | None:
         kind, name = named
         found = self._state.read_objects.get(kind, {}).get(f"{namespace}/{name}")
         return found if found is not None and is_job_kind(kind) else None
 
-    def _job_named(self, subject: str, uid: str) -> TrackedJob:
+    def _find_or_create_job_by_name(self, subject: str, uid: str) -> TrackedJob:
         """Return the job with this name and uid, or a new one: another uid means another job."""
         for job in reversed(self._named.get(subject, ())):
             if job.uid == uid or not uid or not (job.uid or job.is_deleted):
@@ -124,7 +128,7 @@ class JobIndex:
         self.job_of[subject] = job
         job.add_member(subject, member)
         latest = member.released or member.bound if isinstance(member, PodLife) else None
-        self.mark_changed(job, latest or member.created)
+        self.mark_job_changed(job, latest or member.created)
         if self._awaiting:
             for early in sorted(self._awaiting.pop(subject, ()), key=attrgetter("id")):
                 early.awaited = tuple(each for each in early.awaited if each != subject)
@@ -142,7 +146,7 @@ class JobIndex:
         if isinstance(member, TrackedPart):
             member.is_top = False
         self.add_member(subject, member, new)
-        self.mark_changed(new, old.changed)
+        self.mark_job_changed(new, old.changed)
         new.labels, new.asks = old.labels | new.labels, tuple(dict.fromkeys(new.asks + old.asks))
         if not (old.pods or old.parts):
             new.accounts.merge_from(old.accounts)
@@ -157,9 +161,9 @@ class JobIndex:
             for member in (*early.parts, *early.pods):
                 self.reassign_member(member, job)
 
-    def end_run(self, job: TrackedJob, at: int) -> None:
+    def end_run_of_scaled_down_service(self, job: TrackedJob, at: int) -> None:
         """End the run of a service scaled to zero. Its Pods stay with it; its parts go to the next run."""
-        self._settle_start(job)
+        self._update_job_if_just_started(job)
         following, job.is_deleted = self._new_job(job.subject, job.uid), True
         following.labels = job.labels
         for subject, part in list(job.parts.items()):
@@ -167,10 +171,10 @@ class JobIndex:
             part.is_standing, part.admitted = True, 0
             self.add_member(subject, part, following)
 
-    def on_member_deleted(self, subject: str, at: int) -> None:
+    def remove_deleted_member(self, subject: str, at: int) -> None:
         if (job := self.job_of.get(subject)) is None:
             return
-        self._settle_start(job)
+        self._update_job_if_just_started(job)
         pod = job.pods.get(subject)
         if pod is None and job.parts[subject].is_top:
             job.is_deleted = True
@@ -179,19 +183,19 @@ class JobIndex:
         if pod is not None:
             if pod.stage == ON_NODE:
                 pod.released = at
-                job.accounts.add_victim(pod)
-            job.accounts.add_pod(pod)
+                job.accounts.record_if_preempted(pod)
+            job.accounts.add_pod_gpu_periods(pod)
 
-    def _settle_start(self, job: TrackedJob) -> None:
-        """Settle `job` now: it may have started at this very time, with a member that is about to go."""
+    def _update_job_if_just_started(self, job: TrackedJob) -> None:
+        """Update `job` now: it may have started at this very time, with a member that is about to go."""
         if (job.life.started is None or job.counts.undated) and job.id in self._kept.unsettled:
-            job.settle()
+            job.recompute_stage_and_demand()
 
     def _remove_member(self, subject: str, job: TrackedJob, at: int) -> None:
         del self.job_of[subject]
         if job.parts.pop(subject, None) is None:
             job.counts.add(job.pods.pop(subject), -1)
-        self.mark_changed(job, at)
+        self.mark_job_changed(job, at)
 
     def remove_job(self, job: TrackedJob) -> None:
         del self._kept.jobs[job.id]

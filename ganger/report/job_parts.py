@@ -53,7 +53,7 @@ class TemplateGpus(NamedTuple):
         fraction = parse_gpu_fraction((template.get("metadata") or {}).get("annotations"))
         return self.counts.of_spec(namespace, spec, fraction)
 
-    def lacks_claim(self, owner: Mapping[str, Any], template: Mapping[str, Any] | None) -> bool:
+    def names_missing_claim(self, owner: Mapping[str, Any], template: Mapping[str, Any] | None) -> bool:
         """Whether a `template` that `gpus_per_pod` has read names a missing claim or claim template."""
         namespace, devices = owner["metadata"].get("namespace") or "", self.state.devices
         return any(
@@ -95,28 +95,28 @@ class TrackedPart(msgspec.Struct, array_like=True, gc=False):
     lacks_claim: bool = False
     is_composed: bool = False
 
-    def set_gated(self, is_gated: bool, seen: SeenTime, own: int | None = None) -> None:
-        """Note whether the part gates its job now. `own` is the admission time that its object reports."""
+    def set_gated(self, is_gated: bool, seen: SeenTime, reported_at: int | None = None) -> None:
+        """Note whether the part gates its job now. `reported_at` is its object's admission time."""
         is_undated = self.admitted in (0, seen.at)  # a verdict comes first, and has only the log's time
-        if not is_gated and (self.holds or (own is not None and is_undated)):
-            self.admitted = seen.best_time(own)
+        if not is_gated and (self.holds or (reported_at is not None and is_undated)):
+            self.admitted = seen.log_or_object_time(reported_at)
         self.holds = is_gated
 
-    def note_relevant_change(self, kind: str, stored: ReadObject) -> bool:
-        """Whether to read this version: half of a Job's only count Pods, or repeat `Suspended`."""
+    def detect_relevant_change(self, kind: str, stored: ReadObject) -> bool:
+        """Whether an update needs parsing: half of a Job's only count Pods, or repeat `Suspended`."""
         if kind != BatchJobReader.declared.name:
             return True
         job = _decode_spec(stored.body)
         before, self.digest = self.digest, crc32(job.spec, crc32(job.metadata.labels))
         return before != self.digest or _RELEVANT_STATUS.search(stored.body) is not None
 
-    def read_job(
+    def update_from_job_manifest(
         self, gpus: TemplateGpus, reader: JobReader, manifest: Mapping[str, Any], seen: SeenTime
     ) -> bool:
         """Read the object of a job; return whether it was just scaled to zero. Raises PARSE_ERRORS."""
         facts = reader.parse_job(manifest)
         end = facts.succeeded or facts.failed
-        self.ended = None if end is None else self.ended or seen.best_time(end.since or None)
+        self.ended = None if end is None else self.ended or seen.log_or_object_time(end.since or None)
         status = msgspec.convert(manifest.get("status") or {}, _Status)
         if self.ran is None and (
             facts.succeeded or (facts.manager and facts.reports_progress(OperatorProgress.RUNS))
@@ -124,7 +124,9 @@ class TrackedPart(msgspec.Struct, array_like=True, gc=False):
             self.ran = parse_time_or(status.start_time, self.created)
         self.local_queue = (manifest["metadata"].get("labels") or {}).get(_QUEUE_LABEL, "")
         self.set_gated(
-            bool(facts.suspended) and reader.can_be_queued, seen, status.condition_time("Suspended", "False")
+            bool(facts.suspended) and reader.can_be_queued,
+            seen,
+            status.condition_transition_time("Suspended", "False"),
         )
         if end is not None:
             if self.pods:
@@ -132,7 +134,7 @@ class TrackedPart(msgspec.Struct, array_like=True, gc=False):
             facts = reader.parse_job({**manifest, "status": {}})  # what it wanted
         roles = reader.roles_for_quota(manifest, facts) if self.holds else facts.roles
         self._set_gpu_requests((role.number, gpus.gpus_per_pod(manifest, role.template)) for role in roles)
-        self.lacks_claim = any(gpus.lacks_claim(manifest, role.template) for role in roles)
+        self.lacks_claim = any(gpus.names_missing_claim(manifest, role.template) for role in roles)
         self.is_composed = any(role.template is None for role in roles)
         self.labels = _template_labels(roles[0].template) if roles else {}
         had_pods, self.pods = self.pods, sum(role.number for role in facts.roles)
@@ -140,8 +142,8 @@ class TrackedPart(msgspec.Struct, array_like=True, gc=False):
         self.is_standing |= bool(facts.zero)
         return bool(facts.zero and had_pods and not self.pods)
 
-    def read_group_requests(self, gpus: TemplateGpus, manifest: Mapping[str, Any]) -> None:
-        """A Workload of Kueue has the templates of its Pods, and a PodGroup of Volcano their sum."""
+    def update_gpus_from_group_spec(self, gpus: TemplateGpus, manifest: Mapping[str, Any]) -> None:
+        """Set the GPU requests from the Pod templates of a Kueue Workload, or a Volcano PodGroup's sum."""
         spec = manifest["spec"]
         with suppress(*PARSE_ERRORS):  # the Pods then give the GPUs
             summed = gpus.counts.of_summed_requests(parse_amounts(spec.get("requests") or {}))
@@ -153,7 +155,7 @@ class TrackedPart(msgspec.Struct, array_like=True, gc=False):
         self.gpus = total_gpus(pods)
         self.asks = tuple(each.need for number, each in pods if number and each.need is not None)
 
-    def read_queue_status(self, kind: str, stored: ReadObject, seen: SeenTime) -> list[int]:
+    def update_from_queue_status(self, kind: str, stored: ReadObject, seen: SeenTime) -> list[int]:
         """Read an object of one of the QUEUED_KINDS; return the times of its new preemptions."""
         queued = _decode_queued(stored.body)
         spec, status = queued.spec, queued.status
@@ -162,20 +164,24 @@ class TrackedPart(msgspec.Struct, array_like=True, gc=False):
             if kind == VOLCANO_POD_GROUP.name:  # KAI reports in its verdicts whether a Queue gates a job
                 self.set_gated(status.phase in ("", "Pending"), seen)
             return []
-        admitted, evicted, finished = map(status.condition_time, ("Admitted", "Evicted", "Finished"))
+        admitted, evicted, finished = map(
+            status.condition_transition_time, ("Admitted", "Evicted", "Finished")
+        )
         self.local_queue, self.is_inactive = spec.queue_name, not spec.active
         self.queue = status.admission.cluster_queue or self.queue
-        self.ended = None if finished is None else self.ended or seen.best_time(finished)
+        self.ended = None if finished is None else self.ended or seen.log_or_object_time(finished)
         self.set_gated(admitted is None or evicted is not None, seen, admitted)
         if finished is not None and any(each.reason == "Succeeded" for each in status.conditions):
             self.ran = self.admitted
-        told = sum(each.count for each in status.scheduling_stats.evictions if each.reason == "Preempted")
+        evictions = sum(
+            each.count for each in status.scheduling_stats.evictions if each.reason == "Preempted"
+        )
         news = (
-            min(max(told, status.condition_time("Preempted") is not None), _MAX_PREEMPTIONS)
+            min(max(evictions, status.condition_transition_time("Preempted") is not None), _MAX_PREEMPTIONS)
             - self.preemptions
         )
         self.preemptions += max(news, 0)
-        return [seen.best_time(evicted or admitted)] * news
+        return [seen.log_or_object_time(evicted or admitted)] * news
 
 
 _MAX_PREEMPTIONS: Final = 10_000
@@ -183,7 +189,7 @@ _MAX_PREEMPTIONS: Final = 10_000
 
 
 class _Fields(msgspec.Struct, frozen=True, gc=False, rename="camel"):
-    """Fields of an object. Their types are checked."""
+    """A base for structs that decode some fields of an object, and check their types."""
 
 
 class _Spec(_Fields, frozen=True):
@@ -219,7 +225,7 @@ class _Status(_Fields, frozen=True):
     admission: _Admission = _Admission()
     scheduling_stats: _Statistics = _Statistics()
 
-    def condition_time(self, name: str, status: str = "True") -> int | None:
+    def condition_transition_time(self, name: str, status: str = "True") -> int | None:
         """Return when the condition got `status`; None if it has another. No time counts as newest."""
         for each in self.conditions:
             if each.type == name and each.status == status:

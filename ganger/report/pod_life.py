@@ -1,7 +1,7 @@
 """A Pod of a job: when it got its node, ran and ended, and which GPUs it had meanwhile.
 
-All times follow one rule, that of `SeenTime.best_time`. Where no recorder saw them, they come from the
-objects:
+All times follow one rule, that of `SeenTime.log_or_object_time`. Where no recorder saw them, they come from
+the objects:
 
 - A Pod has its node from its condition `PodScheduled` until its last `finishedAt`, and runs from `startTime`.
 - Without a `finishedAt`, it ends with its Job, or when its successor was created.
@@ -27,12 +27,12 @@ _ADMISSION_GATE: Final = "kueue.x-k8s.io/admission"
 
 
 class SeenTime(NamedTuple):
-    """The time `at` which the log saw a change: late if the object's own time is over `slack` earlier."""
+    """The time `at` which the log saw a change. It is late if the object's time is `slack` earlier."""
 
     at: int
     slack: int = 2 * SECOND
 
-    def best_time(self, own: int | None) -> int:
+    def log_or_object_time(self, own: int | None) -> int:
         """Prefer the log's time, which is finer; use `own` if the log is late, as in a list or a gap."""
         return own if own is not None and own < self.at - self.slack else self.at
 
@@ -93,25 +93,29 @@ class PodLife(msgspec.Struct, array_like=True, gc=False):
         if self.started is None:
             self._update_start_times(pod, seen, times.scheduled)
         if self.stage > ON_NODE and self.released is None and (was_seen or times.finished is not None):
-            self.released, self.is_exact = seen.best_time(times.finished), times.finished is not None
+            self.released, self.is_exact = seen.log_or_object_time(times.finished), times.finished is not None
 
     def _update_start_times(self, pod: Pod, seen: SeenTime, scheduled: int | None) -> None:
         """Set `bound` and `started`. If the log missed the start, the Pod's `startTime` dates it."""
-        phase, own = pod.phase, pod.started_us
+        phase, start_time = pod.phase, pod.started_us
         if (phase == "Failed" and self.may_not_have_run) or (phase == "Running" and self.cannot_start):
             return
         self.may_not_have_run = phase == "Failed"
-        has_run = phase in ("Running", "Succeeded") or (phase == "Failed" and own and not pod.deletion)
+        has_run = phase in ("Running", "Succeeded") or (phase == "Failed" and start_time and not pod.deletion)
         if self.bound is None or self.bound == seen.at:
-            taken = seen.best_time(pod.created_us if own is None and has_run and self.bound is None else own)
-            scheduled = min(seen.best_time(scheduled), pod.condition.since if pod.condition else seen.at)
+            taken = seen.log_or_object_time(
+                pod.created_us if start_time is None and has_run and self.bound is None else start_time
+            )
+            scheduled = min(
+                seen.log_or_object_time(scheduled), pod.condition.since if pod.condition else seen.at
+            )
             self.bound = max(self.created, min(taken, scheduled))
             self.started, self.charged = max(self.bound, taken) if has_run else None, self.bound
         elif has_run:
-            self.started = seen.at if phase == "Running" else max(self.bound, own or 0)
+            self.started = seen.at if phase == "Running" else max(self.bound, start_time or 0)
 
-    def read_container_failures(self, status: Mapping[str, Any], *, has_job_started: bool) -> None:
-        """A Pod has not run if its kubelet rejected it, or if none of its main containers has begun.
+    def update_from_container_status(self, status: Mapping[str, Any], *, has_job_started: bool) -> None:
+        """Note failing containers. A Pod that was rejected, or whose containers never began, has not run.
 
         A Pod whose containers the runtime cannot start has the phase Running while the kubelet tries again.
         `status` is empty once the trouble is over.
@@ -128,13 +132,12 @@ class PodLife(msgspec.Struct, array_like=True, gc=False):
             self.started = None
 
     def set_gpus(self, gpus: PodGpus, at: int) -> None:
-        """Record that the Pod has `gpus` from `at` on."""
         if self.node and self.stage == ON_NODE:
             self.before += tuple(self._current_gpu_periods(at))
             self.charged = at
         self.gpus = gpus
 
-    def gpu_periods(self) -> tuple[GpuPeriod, ...]:
+    def gpu_usage_periods(self) -> tuple[GpuPeriod, ...]:
         if not self.node or self.lacks_end_time:
             return self.before
         return (*self.before, *self._current_gpu_periods(self.released))

@@ -1,4 +1,4 @@
-"""The projection of a cluster: the jobs that the store's cache has, and those of the events since.
+"""Builds the job and capacity rows of reports, from the store's cache and the events since.
 
 The log is folded into a State of its own, so the cluster's lock is not needed. After every
 `CHECKPOINT_EVENTS` events, the jobs that are over go into the cache with a checkpoint. A first build that is
@@ -16,7 +16,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from ganger.advising.unread_objects import unread_nodes
+from ganger.advising.unread_objects import find_unread_nodes
 from ganger.domain.errors import Expired
 from ganger.domain.kube.times import LATEST, rfc3339
 from ganger.domain.log.events import Event
@@ -24,7 +24,7 @@ from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_scope import SNAPSHOT_SOURCES, lacks_other_namespaces
 from ganger.history.gaps import OVERDUE_US, gap_notes
-from ganger.history.timeline import DAY, queryable_window
+from ganger.history.timeline import DAY, window_from_log_start_to_now
 from ganger.report.rows import CapacityStep, GpuPeriod, JobRow, Projection
 from ganger.report.tracker import FORMAT, JobTracker
 from ganger.store.errors import StoreError
@@ -52,7 +52,7 @@ _Folded = tuple[list[JobRow], list[CapacityStep]]
 
 
 class ProjectionStopped(Exception):
-    """A projection was stopped. If the cache could be saved, the next one goes on from there."""
+    """Raised if building a report's rows was stopped. The next build goes on from a saved cache."""
 
 
 def build_projection(
@@ -61,23 +61,23 @@ def build_projection(
     until: int | None = None,
     stop: Callable[[], bool] = lambda: False,
 ) -> Projection:
-    """Project at least the jobs created in a window, or that used or wanted GPUs in it (microseconds).
+    """Build rows for at least the jobs created, or using or wanting GPUs, in a window (microseconds).
 
     The cache is brought up to date if the store can be written. Notes name no namespace and no job.
-    Raises Unfinished if `stop` returns True before it has all rows.
+    Raises ProjectionStopped if `stop` returns True before it has all rows.
     """
     cluster.refresh()  # its State must know the Nodes that another writer has recorded
     log, is_in_memory, observed = cluster.log, isinstance(cluster, ListedCluster), cluster.state.observed
     # It begins with the oldest of all its jobs.
     is_list = observed is not None and observed.source in SNAPSHOT_SOURCES
     jobs, capacity = (
-        _fold_in_memory(cluster, stop)
+        _rows_from_in_memory_log(cluster, stop)
         if is_in_memory
-        else _fold_stored_log(cluster, 0 if is_list else since or 0, stop)
+        else _rows_from_stored_log(cluster, 0 if is_list else since or 0, stop)
     )
-    jobs = with_claims_divided(jobs)
+    jobs = split_shared_claim_gpus(jobs)
     jobs.sort(key=attrgetter("created", "id"))
-    begin, end = queryable_window(cluster)
+    begin, end = window_from_log_start_to_now(cluster)
     notes = []
     if observed is not None and not is_in_memory:
         # A record knows nothing of the time after its recorder's last heartbeat, or after its import.
@@ -102,32 +102,34 @@ def build_projection(
     if lacks_pods:
         notes.append("The Pods of some namespaces were not read, so their jobs are not counted.")
     lacks_nodes = (
-        observed is not None and not cluster.state.node_records and unread_nodes(cluster, cluster.state)
+        observed is not None and not cluster.state.node_records and find_unread_nodes(cluster, cluster.state)
     )
     notes += gap_notes(log, begin if since is None else since, end if until is None else min(until, end))
     return Projection(begin, end, jobs, capacity, tuple(notes), not (lacks_pods or lacks_nodes))
 
 
-def _fold_in_memory(cluster: Cluster, stop: Callable[[], bool]) -> _Folded:
+def _rows_from_in_memory_log(cluster: Cluster, stop: Callable[[], bool]) -> _Folded:
     tracker = JobTracker(cluster, State())
     tracker.fold_events(_events_until_stopped(stop, map(cluster.event, range(1, cluster.position + 1))))
     if tracker.state.position < cluster.position:
         raise ProjectionStopped
     closed, capacity = tracker.pop_closed_rows()
-    return closed + tracker.open_rows(), capacity
+    return closed + tracker.rows_of_open_jobs(), capacity
 
 
-def _fold_stored_log(cluster: Cluster, since: int, stop: Callable[[], bool]) -> _Folded:
+def _rows_from_stored_log(cluster: Cluster, since: int, stop: Callable[[], bool]) -> _Folded:
     while True:
         begins = cluster.log.position_before_start()
         try:
-            return _fold_from_cache(cluster, begins, since, stop)
+            return _rows_from_cache_and_new_events(cluster, begins, since, stop)
         except Expired:
             if cluster.log.position_before_start() == begins:  # else it was pruned meanwhile
                 raise
 
 
-def _fold_from_cache(cluster: Cluster, begins: int, since: int, stop: Callable[[], bool]) -> _Folded:
+def _rows_from_cache_and_new_events(
+    cluster: Cluster, begins: int, since: int, stop: Callable[[], bool]
+) -> _Folded:
     log = cluster.log
     cache, may_save = ReportCache(log, begins=begins, format=FORMAT), not log.store.read_only
     try:
@@ -150,10 +152,14 @@ def _fold_from_cache(cluster: Cluster, begins: int, since: int, stop: Callable[[
         capacity += new_steps
         if may_save and state.position > before:
             may_save = _save_checkpoint(
-                cluster, cache, state.position, _encode(capacity) + b"\n" + tracker.save(), closed
+                cluster,
+                cache,
+                state.position,
+                _encode(capacity) + b"\n" + tracker.serialize_checkpoint(),
+                closed,
             )
         if state.position >= head:
-            return jobs + tracker.open_rows(), capacity
+            return jobs + tracker.rows_of_open_jobs(), capacity
         if stop():
             raise ProjectionStopped
 
@@ -215,7 +221,7 @@ def _latest_time_in_row(job: JobRow) -> int:
 # A claim that several Pods use counts once: at each time, its GPUs are divided equally among those Pods.
 
 
-def with_claims_divided(jobs: Sequence[JobRow]) -> list[JobRow]:
+def split_shared_claim_gpus(jobs: Sequence[JobRow]) -> list[JobRow]:
     """Divide shared claims among their Pods. `jobs` must have all users of a claim at the relevant times."""
     changes = defaultdict[str, Counter[int]](Counter)
     sharing = set()
@@ -228,7 +234,7 @@ def with_claims_divided(jobs: Sequence[JobRow]) -> list[JobRow]:
     edges = {claim: sorted(at) for claim, at in changes.items()}
     users = {claim: list(accumulate(changes[claim][at] for at in times)) for claim, times in edges.items()}
 
-    def divided(periods: Iterable[GpuPeriod]) -> Iterator[GpuPeriod]:
+    def split_periods(periods: Iterable[GpuPeriod]) -> Iterator[GpuPeriod]:
         for period in periods:
             if not period.claim:
                 yield period
@@ -241,7 +247,7 @@ def with_claims_divided(jobs: Sequence[JobRow]) -> list[JobRow]:
                 )
 
     return [
-        replace(job, allocated=tuple(divided(job.allocated)), lost=tuple(divided(job.lost)))
+        replace(job, allocated=tuple(split_periods(job.allocated)), lost=tuple(split_periods(job.lost)))
         if number in sharing
         else job
         for number, job in enumerate(jobs)

@@ -17,8 +17,8 @@ from ganger.domain.errors import BadRequest
 from ganger.domain.gpus.cards import CARD, ceil_to_cards, to_card_count
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339
 from ganger.domain.kube.wording import by_count, count_noun, guessed_gpu_shares_note
-from ganger.report.idle_gpus import idle_gpu_time
-from ganger.report.rows import GpuPeriod, JobRow, NodeHealth, Projection, steps_with_periods
+from ganger.report.idle_gpus import idle_gpu_time_while_jobs_wait
+from ganger.report.rows import GpuPeriod, JobRow, NodeHealth, Projection, capacity_steps_with_periods
 from ganger.report.totals import (
     NO_QUEUE,
     SIZES,
@@ -29,9 +29,9 @@ from ganger.report.totals import (
     WaitFigures,
     WaitHours,
     check_grouping,
+    gpu_size_bucket,
     grouping_label_key,
     percentile,
-    size_bucket,
 )
 
 _NONE: Final = NO_QUEUE
@@ -40,8 +40,8 @@ _UNKNOWN_MODEL: Final = "(unknown)"
 _GROUP_OF: Final[Mapping[GroupBy, Callable[[JobRow], str]]] = {
     "namespace": attrgetter("namespace"),
     "queue": lambda job: job.queue or _NONE,
-    "size": lambda job: size_bucket(job.gpus),
-    "model": lambda job: _NONE if (model := job.model) is None else model or _UNKNOWN_MODEL,
+    "size": lambda job: gpu_size_bucket(job.gpus),
+    "model": lambda job: _NONE if (model := job.first_gpu_model) is None else model or _UNKNOWN_MODEL,
     "job": attrgetter("id"),
 }
 
@@ -68,11 +68,11 @@ def build_report(
     is_shown, key = cache(is_shown), grouping_label_key(by)
     group_of = _GROUP_OF[by] if key is None else lambda job: job.labels.get(key) or _NONE
     shown = [job for job in projection.jobs if is_shown(job.namespace)]
-    sums: defaultdict[str, _Sums] = defaultdict(_Sums)
+    sums: defaultdict[str, _JobGroupTotals] = defaultdict(_JobGroupTotals)
     before_start = lost = older = 0
     unknown = set[str]()
     for job in shown:
-        used = _gpu_time(job.allocated, begin, end)
+        used = _gpu_time_in_window(job.allocated, begin, end)
         if belongs := first <= job.created < last:
             sums[group_of(job)].add_job(job, projection.end)
             older += job.created < projection.begin
@@ -81,26 +81,26 @@ def build_report(
         if by != "model":
             sums[group_of(job)].used += used
         for period in job.allocated if by == "model" else ():
-            if part := _gpu_time((period,), begin, end):
+            if part := _gpu_time_in_window((period,), begin, end):
                 sums[period.model or _UNKNOWN_MODEL].used += part
         works = min(each for each in (end, job.started, job.serves) if each is not None)
-        before_start += _gpu_time(job.allocated, begin, works)
-        lost += _gpu_time(job.lost, begin, end)
+        before_start += _gpu_time_in_window(job.allocated, begin, works)
+        lost += _gpu_time_in_window(job.lost, begin, end)
         unknown.update(job.unknown)
     by_health, by_model = Counter[NodeHealth](), Counter[str]()
-    for step, period in steps_with_periods(projection.capacity):
-        if offered := _gpu_time((period,), begin, end):
+    for step, period in capacity_steps_with_periods(projection.capacity):
+        if offered := _gpu_time_in_window((period,), begin, end):
             by_health[step.health] += offered
             by_model[step.model or _UNKNOWN_MODEL] += offered
             unknown.update(step.unknown)
     total, idle = (
-        _Sums.total_of(sums.values()),
-        idle_gpu_time(projection.capacity, projection.jobs, shown, (begin, end)),
+        _JobGroupTotals.total_of(sums.values()),
+        idle_gpu_time_while_jobs_wait(projection.capacity, projection.jobs, shown, (begin, end)),
     )
     down = by_health[NodeHealth.NOT_READY], by_health[NodeHealth.CORDONED]
     hours = GpuHours(*map(_to_gpu_hours, (by_health.total(), total.used, idle, before_start, lost, *down)))
-    notes = [*_window_notes(projection, since, until, older), *projection.notes]
-    notes += _gpu_hours_notes((job for job in shown if first <= job.created < last), unknown)
+    notes = [*_window_coverage_notes(projection, since, until, older), *projection.notes]
+    notes += _inexact_gpu_hours_notes((job for job in shown if first <= job.created < last), unknown)
     return Report(
         since=rfc3339(begin),
         until=rfc3339(end),
@@ -117,7 +117,7 @@ def build_report(
     )
 
 
-class _Sums:
+class _JobGroupTotals:
     """The sums of one group of jobs. `used` is in GPUs times microseconds."""
 
     __slots__ = ("not_started", "preemptions", "queue", "scheduling", "startup", "used", "waits")
@@ -127,14 +127,14 @@ class _Sums:
         self.waits: list[int] = []
 
     @classmethod
-    def total_of(cls, groups: Collection["_Sums"]) -> "_Sums":
+    def total_of(cls, groups: Collection["_JobGroupTotals"]) -> "_JobGroupTotals":
         total = cls()
         for field in cls.__slots__:
             setattr(total, field, reduce(iadd, map(attrgetter(field), groups), getattr(total, field)))
         return total
 
     def add_job(self, job: JobRow, now: int) -> None:
-        queue, scheduling, startup = job.life.wait_durations(now)
+        queue, scheduling, startup = job.lifecycle.wait_durations(now)
         self.queue += queue
         self.scheduling += scheduling
         self.startup += startup
@@ -153,7 +153,7 @@ class _Sums:
         )
 
 
-def _gpu_time(periods: Iterable[GpuPeriod], begin: int, end: int) -> int:
+def _gpu_time_in_window(periods: Iterable[GpuPeriod], begin: int, end: int) -> int:
     """GPUs times microseconds, from `begin` to `end`. It runs for each job: `min` and `max` are slower."""
     total = 0
     for each in periods:
@@ -165,7 +165,7 @@ def _gpu_time(periods: Iterable[GpuPeriod], begin: int, end: int) -> int:
 
 
 def _sorted_report_groups(
-    sums: Mapping[str, _Sums], by: GroupBy, jobs: Sequence[JobRow]
+    sums: Mapping[str, _JobGroupTotals], by: GroupBy, jobs: Sequence[JobRow]
 ) -> tuple[ReportGroup, ...]:
     if by == "job":
         return tuple(
@@ -175,8 +175,10 @@ def _sorted_report_groups(
     return tuple(sums[name].to_report_group(name) for name in names)
 
 
-def _report_groups_by_model(sums: defaultdict[str, _Sums], offered: Counter[str]) -> tuple[ReportGroup, ...]:
-    """Return a group for each GPU model, also for one that no job had."""
+def _report_groups_by_model(
+    sums: defaultdict[str, _JobGroupTotals], offered: Counter[str]
+) -> tuple[ReportGroup, ...]:
+    """Return a group for each GPU model, also for one that no job used."""
     groups = _sorted_report_groups({name: sums[name] for name in {*sums, *offered}}, "model", ())
     return tuple(replace(each, allocatable_gpu_hours=_to_gpu_hours(offered[each.name])) for each in groups)
 
@@ -192,12 +194,14 @@ def _with_job_columns(group: ReportGroup, job: JobRow) -> ReportGroup:
         started=None if job.started is None else rfc3339(job.started),
         ended=None if job.ended is None else rfc3339(job.ended),
         exact_gpus=to_card_count(job.gpus),
-        model=job.model or None,
+        model=job.first_gpu_model or None,
         stage=job.stage.name.lower(),
     )
 
 
-def _window_notes(projection: Projection, since: int | None, until: int | None, older: int) -> Iterator[str]:
+def _window_coverage_notes(
+    projection: Projection, since: int | None, until: int | None, older: int
+) -> Iterator[str]:
     """Yield notes on what the source lacks of the window. `older` jobs were created before it begins."""
     begin, end = projection.begin, projection.end
     covered = f"The source has only the time from {rfc3339(begin)} to {rfc3339(end)}"
@@ -215,8 +219,8 @@ def _window_notes(projection: Projection, since: int | None, until: int | None, 
         )
 
 
-def _gpu_hours_notes(jobs: Iterable[JobRow], unknown: Collection[str]) -> Iterator[str]:
-    """`unknown` are the resources whose share of a card is a guess."""
+def _inexact_gpu_hours_notes(jobs: Iterable[JobRow], unknown: Collection[str]) -> Iterator[str]:
+    """Yield notes on missing or guessed GPU-hours. `unknown` are resources with a guessed share."""
     if count := sum(bool(job.gpus) and job.started is not None and not job.allocated for job in jobs):
         jobs_without = count_noun(count, "job")
         yield f"The GPU-hours of {jobs_without} are missing: the Pods were deleted before they were read."

@@ -17,10 +17,10 @@ from ganger.domain.kube.taints import Taint
 
 
 class GpuPeriod(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_defaults=True):
-    """So many `gpus` from `begin` until `end`, which is not part of it.
+    """A number of GPUs during a time span, from `begin` up to but excluding `end`.
 
     GPUs on a `node` have its `model`, and the `resource` by which the Pod requested them. Those of a shared
-    `claim` are in the row of each Pod that uses them, until `with_claims_divided` has divided them.
+    `claim` are in the row of each Pod that uses them, until `split_shared_claim_gpus` has divided them.
     """
 
     begin: int
@@ -53,7 +53,7 @@ class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
     preempted: tuple[int, ...] = ()
     """One time for each preemption of the job, however many Pods it lost."""
     allocated: tuple[GpuPeriod, ...] = ()
-    """What its Pods on nodes requested. Periods can overlap, and then add up."""
+    """The GPUs that its bound Pods requested. Periods can overlap, and then add up."""
     lost: tuple[GpuPeriod, ...] = ()
     """The parts of `allocated` that ended in a preemption."""
     waiting: tuple[GpuPeriod, ...] = ()
@@ -70,11 +70,11 @@ class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The resources of its Pods whose share of a card is a guess."""
 
     @property
-    def life(self) -> JobLifecycle:
+    def lifecycle(self) -> JobLifecycle:
         return JobLifecycle(self.created, self.stage, self.admitted, self.bound, self.started, self.ended)
 
     @property
-    def model(self) -> str | None:
+    def first_gpu_model(self) -> str | None:
         """Return the model of the first GPUs that the job had; None if it had none."""
         return min(self.allocated, key=attrgetter("begin")).model if self.allocated else None
 
@@ -88,7 +88,7 @@ class NodeHealth(enum.IntEnum):
 
 
 class CapacityStep(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_defaults=True):
-    """From this time on, a `node` has so many allocatable GPUs. Of its steps with one time, the last counts.
+    """A node's allocatable GPUs from a time on. Of its steps with one time, the last counts.
 
     Nodes that are older than the log count from the time 0. `labels` are only those that jobs have selected,
     and `unknown` the resources whose share of a card is a guess. `Cards` has the other fields.
@@ -120,8 +120,8 @@ class Projection(NamedTuple):
     knows_free_gpus: bool = True
 
 
-def steps_with_periods(steps: Sequence[CapacityStep]) -> Iterator[tuple[CapacityStep, GpuPeriod]]:
-    """Each step that counts, with its period. From its time on, it replaces the earlier ones of its node."""
+def capacity_steps_with_periods(steps: Sequence[CapacityStep]) -> Iterator[tuple[CapacityStep, GpuPeriod]]:
+    """Yield each change of a node's capacity with the period until the next one replaces it."""
     ends: dict[str, int] = {}
     for step in reversed(steps):
         if (end := ends.get(step.node)) is None or step.at < end:
@@ -130,4 +130,4 @@ def steps_with_periods(steps: Sequence[CapacityStep]) -> Iterator[tuple[Capacity
 
 
 def capacity_periods(steps: Sequence[CapacityStep]) -> Iterable[GpuPeriod]:
-    return (period for _, period in steps_with_periods(steps))
+    return (period for _, period in capacity_steps_with_periods(steps))

@@ -19,7 +19,12 @@ def summary_sentences(report: Report) -> list[str]:
         f"From {report.since} to {report.until}, jobs had {format_hours(hours.allocated)} "
         f"of the cluster's {format_hours(hours.allocatable)} GPU-hours{share}."
     )
-    return [used, *_describe_waits(total), _describe_wasted_hours(hours), *_describe_unavailable_hours(hours)]
+    return [
+        used,
+        *_describe_waits(total),
+        _describe_wasted_gpu_hours(hours),
+        *_describe_unavailable_gpu_hours(hours),
+    ]
 
 
 def format_hours(hours: float) -> str:
@@ -53,7 +58,7 @@ def _describe_waits(total: ReportGroup) -> list[str]:
     ]
 
 
-def _describe_wasted_hours(hours: GpuHours) -> str:
+def _describe_wasted_gpu_hours(hours: GpuHours) -> str:
     return (
         f"{format_hours(hours.idle_while_jobs_waited)} GPU-hours were idle while jobs waited, "
         f"{format_hours(hours.allocated_before_start)} allocated before a start, "
@@ -61,7 +66,7 @@ def _describe_wasted_hours(hours: GpuHours) -> str:
     )
 
 
-def _describe_unavailable_hours(hours: GpuHours) -> list[str]:
+def _describe_unavailable_gpu_hours(hours: GpuHours) -> list[str]:
     parts = ((hours.on_nodes_not_ready, "not ready"), (hours.on_cordoned_nodes, "cordoned"))
     some = [f"{format_hours(amount)} were on nodes that were {word}" for amount, word in parts if amount]
     return [f"Of the cluster's GPU-hours, {', and '.join(some)}."] if some else []

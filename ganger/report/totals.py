@@ -33,12 +33,12 @@ def report_columns(by: GroupBy) -> tuple[str, ...]:
 
 
 def grouping_label_key(by: GroupBy) -> str | None:
-    """The KEY of `label=KEY`."""
+    """Return the KEY of `label=KEY`; None for another grouping."""
     return by.removeprefix(BY_LABEL) if by.startswith(BY_LABEL) else None
 
 
 def grouping_error_message(by: object) -> str | None:
-    """The rule that `by` breaks, if any."""
+    """Return why `by` is not a valid grouping; None if it is."""
     from ganger.domain.admission.names import qualified_name_errors  # `why` needs none of it
 
     if not isinstance(by, str) or (key := grouping_label_key(by)) is None:
@@ -47,7 +47,6 @@ def grouping_error_message(by: object) -> str | None:
 
 
 def check_grouping(by: GroupBy) -> None:
-    """Raise BadRequest if `by` is not a valid grouping."""
     if fault := grouping_error_message(by):
         raise BadRequest(f"by: Invalid value: {by!r}: {fault}")
 
@@ -180,8 +179,8 @@ SIZES: Final = (*_BY_MOST_GPUS.values(), "33+")
 """The size buckets of jobs, the smallest first."""
 
 
-def size_bucket(gpus: Gpus) -> str:
-    """The one of `SIZES` for a job with so many GPUs. A part of a card counts as 1."""
+def gpu_size_bucket(gpus: Gpus) -> str:
+    """Return the size range, such as `2-4`, of a job with so many GPUs. A part of a card counts as 1."""
     for most, size in _BY_MOST_GPUS.items():
         if gpus <= most * CARD:
             return size

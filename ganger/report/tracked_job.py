@@ -1,8 +1,10 @@
 """A run of a job whose row can still change, with the counts of its Pods and the accounts of its past.
 
 Its Pods are counted as they change, so that an event costs the same in a job of any size. What follows from
-the counts is decided in `settle`, once for all events with the same time. The times of the row are those of
-the Pods and parts, and not that of `settle`. So a list gives the same row as a watch, as far as it can.
+the counts is decided in `recompute_stage_and_demand`, once for all events with the same time. The times of
+the row are those of the Pods and parts, and not that of `recompute_stage_and_demand`. So a list gives the
+same row as a watch, as
+far as it can.
 """
 
 from bisect import bisect_right
@@ -57,35 +59,32 @@ class PodCounts(msgspec.Struct, array_like=True, gc=False):
                 self.running += sign * pod.runs_or_succeeded
 
     @property
-    def waiting(self) -> int:
+    def waiting_count(self) -> int:
         return self.pods[GATED] + self.pods[PENDING]
 
     @property
-    def active(self) -> int:
-        """Return how many Pods are pending or on nodes."""
-        return self.waiting + self.pods[ON_NODE]
+    def pending_or_bound_count(self) -> int:
+        return self.waiting_count + self.pods[ON_NODE]
 
     @property
-    def on_nodes(self) -> int:
-        """Return how many Pods are on nodes or have succeeded."""
+    def bound_or_succeeded_count(self) -> int:
         return self.pods[ON_NODE] + self.pods[SUCCEEDED]
 
     @property
-    def gpus_present(self) -> Gpus:
-        """Return the GPUs of the active Pods."""
+    def gpus_of_active_pods(self) -> Gpus:
         return self._gpus_in_stages(0, SUCCEEDED)
 
     @property
     def gpus_waiting(self) -> Gpus:
         """Return the GPUs of the waiting Pods, without the claims that another Pod has already."""
-        return self.gpus_present - self._gpus_in_stages(ON_NODE, SUCCEEDED)
+        return self.gpus_of_active_pods - self._gpus_in_stages(ON_NODE, SUCCEEDED)
 
     @property
     def gpus_succeeded(self) -> Gpus:
         return self.own[SUCCEEDED]
 
     @property
-    def gpus_of_all(self) -> Gpus:
+    def gpus_of_all_pods(self) -> Gpus:
         return self._gpus_in_stages(0, len(STAGES))
 
     def _gpus_in_stages(self, first: int, end: int) -> Gpus:
@@ -100,7 +99,7 @@ _SAME_PREEMPTION_US: Final = 60 * SECOND
 """Pods that are preempted within this time count as one preemption, unless they were bound after it."""
 
 
-class JobAccounts(msgspec.Struct, array_like=True, gc=False):
+class JobGpuHistory(msgspec.Struct, array_like=True, gc=False):
     """A job's preemptions and GPU periods so far. It `wants` so many GPUs since `wants_since`."""
 
     preempted: list[int] = []
@@ -111,15 +110,15 @@ class JobAccounts(msgspec.Struct, array_like=True, gc=False):
     wants: Gpus = 0
     wants_since: int | None = None
 
-    def add_pod(self, pod: PodLife) -> None:
-        for period in pod.gpu_periods():
+    def add_pod_gpu_periods(self, pod: PodLife) -> None:
+        for period in pod.gpu_usage_periods():
             _append_or_merge_period(self.allocated, period)
             if pod.preempted is not None and pod.released is not None:
                 _append_or_merge_period(self.lost, period)
         if pod.node and pod.gpus.unknown:
             self.unknown = tuple(sorted({*self.unknown, *pod.gpus.unknown}))
 
-    def add_victim(self, pod: PodLife) -> None:
+    def record_if_preempted(self, pod: PodLife) -> None:
         if (at := pod.preempted) is None:
             return
         if not any(
@@ -134,19 +133,19 @@ class JobAccounts(msgspec.Struct, array_like=True, gc=False):
                 self.waiting.append(GpuPeriod(since, at, self.wants))
             self.wants, self.wants_since = gpus, max(since, at)
 
-    def merge_from(self, other: "JobAccounts") -> None:
+    def merge_from(self, other: "JobGpuHistory") -> None:
         self.preempted += other.preempted
         self.allocated += other.allocated
         self.lost += other.lost
         self.unknown = tuple(sorted({*self.unknown, *other.unknown}))
 
-    def copy(self) -> "JobAccounts":
+    def copy(self) -> "JobGpuHistory":
         periods = [*self.allocated], [*self.lost], [*self.waiting]
-        return JobAccounts([*self.preempted], *periods, self.unknown, self.wants, self.wants_since)
+        return JobGpuHistory([*self.preempted], *periods, self.unknown, self.wants, self.wants_since)
 
 
 def _append_or_merge_period(periods: list[GpuPeriod], new: GpuPeriod) -> None:
-    """The Pods of a gang on one node often have the same period, and then share one."""
+    """Merge `new` into an equal last period, as is common for the Pods of a gang on one node."""
     last = periods[-1] if periods and not new.claim else None
     if last is not None and last.node == new.node and replace(last, gpus=new.gpus) == new:
         periods[-1] = replace(new, gpus=last.gpus + new.gpus)
@@ -185,7 +184,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
     pods: dict[str, PodLife] = {}
     parts: dict[str, TrackedPart] = {}
     counts: PodCounts = msgspec.field(default_factory=PodCounts)
-    accounts: JobAccounts = msgspec.field(default_factory=JobAccounts)
+    accounts: JobGpuHistory = msgspec.field(default_factory=JobGpuHistory)
     changed: int = 0
     gpus: Gpus = 0
     needs: int = 1
@@ -240,16 +239,17 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             if pod.stage == ON_NODE and pod.group in (group, None) and (pod.bound or 0) <= at:
                 pod.preempted = at
 
-    def settle(self) -> None:
-        """Update the job's stage, times and GPU demand from the changes so far."""
+    def recompute_stage_and_demand(self) -> None:
         life, counts, summary = self.life, self.counts, self._summarize_parts()
-        had_nodes, present = life.bound is not None, counts.gpus_present
+        had_nodes, present = life.bound is not None, counts.gpus_of_active_pods
         if life.started is None:
             if not self.was_queued and (summary.admitted or (summary.is_held and not had_nodes)):
                 self.was_queued, life.admitted = True, None
                 life.stage, life.ended = JobState.QUEUED, None
-            has_all = present and counts.active >= summary.wanted
-            self.gpus = present if has_all else max(summary.gpus, present) or self.gpus or counts.gpus_of_all
+            has_all = present and counts.pending_or_bound_count >= summary.wanted
+            self.gpus = (
+                present if has_all else max(summary.gpus, present) or self.gpus or counts.gpus_of_all_pods
+            )
             self._update_start_times(summary)
         elif not summary.gpus:
             self.gpus = max(self.gpus, present)
@@ -259,7 +259,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         self._update_gpu_demand(summary, had_nodes=had_nodes)
 
     def _summarize_parts(self) -> _PartsSummary:
-        """Only the highest parts that want Pods count, as they include those below."""
+        """Sum up the job's parts. Only the highest that want Pods count, as they include those below."""
         top, wanted, needs, gpus, admitted = None, 0, 0, 0, 0
         groups, gang, gang_gpus = 0, 0, 0
         is_queued, is_suspended, is_inactive = self.counts.pods[GATED] > 0, False, False
@@ -285,14 +285,14 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             top, wanted, needs, gpus or gang_gpus, admitted, is_queued or is_suspended, is_paused
         )
 
-    def _pods_needed(self, summary: _PartsSummary) -> int:
+    def _pods_needed_to_start(self, summary: _PartsSummary) -> int:
         """Return the minimum that the job's parts report, else the number of its active Pods."""
-        return summary.needs or self.counts.active or 1
+        return summary.needs or self.counts.pending_or_bound_count or 1
 
     def _update_start_times(self, summary: _PartsSummary) -> None:
-        """Pods that fail or leave count only while no other waits, since that may be their successor."""
+        """Date admission, binding and start. Leaving Pods count only while no possible successor waits."""
         life, counts = self.life, self.counts
-        needed = 1 if self.is_old_service else self._pods_needed(summary)
+        needed = 1 if self.is_old_service else self._pods_needed_to_start(summary)
         if life.admitted is None and not summary.is_held:
             life.move_to(JobState.SCHEDULING, summary.admitted or self.changed)
         if life.bound is None:  # it needs no fewer because it is being deleted
@@ -304,7 +304,9 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             self.serves = _nth_earliest(replica, (pod.started for pod in self.pods.values()))
         if (counts.placed if life.bound is None else counts.ran) < needed:
             return
-        pods = [pod for pod in self.pods.values() if not (counts.waiting and pod.is_leaving and needed > 1)]
+        pods = [
+            pod for pod in self.pods.values() if not (counts.waiting_count and pod.is_leaving and needed > 1)
+        ]
         if life.bound is None and (bound := _nth_earliest(needed, (pod.bound for pod in pods))) is not None:
             life.move_to(JobState.STARTING, bound)
         if (
@@ -314,9 +316,9 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             life.move_to(JobState.RUNNING, started)
 
     def _update_stage(self, summary: _PartsSummary) -> None:
-        """If no object reports the job's end, it has ended while it has no Pods, and may go on later."""
+        """Update the stage. If no object reports its end, a job has ended for as long as it has no Pods."""
         life, counts, top = self.life, self.counts, summary.top
-        if counts.active:
+        if counts.pending_or_bound_count:
             ended = None
         elif top is not None and (top.ended is not None or not top.is_group):
             ended = top.ended
@@ -329,7 +331,10 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             life.ended = ended
             return
         stage = job_state_of(
-            self._pods_needed(summary), counts.on_nodes, counts.running, is_gated=summary.is_held
+            self._pods_needed_to_start(summary),
+            counts.bound_or_succeeded_count,
+            counts.running,
+            is_gated=summary.is_held,
         )
         reached = JobState.SCHEDULING + (life.bound is not None) + (life.started is not None)
         # `_update_start_times` has the times of first steps.
@@ -348,7 +353,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         """
         life, accounts, gpus = self.life, self.accounts, self.counts.gpus_waiting
         if life.bound is None or summary.is_held:
-            gpus += max(0, summary.gpus - self.counts.gpus_present - self.counts.gpus_succeeded)
+            gpus += max(0, summary.gpus - self.counts.gpus_of_active_pods - self.counts.gpus_succeeded)
         if accounts.wants_since is None:
             accounts.wants, accounts.wants_since = 0 if summary.is_paused else self.gpus, 0
         if life.bound is not None and not had_nodes:
@@ -357,18 +362,18 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         accounts.set_wanted_gpus(0 if is_over else gpus, life.ended or self.changed)
 
     def _estimate_pod_end_times(self) -> None:
-        """A Pod has ended before a successor was made, and at the latest with its Job or its job."""
-        made = sorted(pod.created for pod in self.pods.values())
+        """Assume that a Pod ended before its successor was made, and at the latest with its Job or job."""
+        creation_times = sorted(pod.created for pod in self.pods.values())
         undated = [(pod.charged, subject, pod) for subject, pod in self.pods.items() if pod.lacks_end_time]
         for begin, subject, pod in sorted(undated):
-            index, end = bisect_right(made, begin), self.owner_job_end_time(pod)
-            if index < len(made) and made[index] < end:
-                end = made.pop(index)
+            index, end = bisect_right(creation_times, begin), self.owner_job_end_time(pod)
+            if index < len(creation_times) and creation_times[index] < end:
+                end = creation_times.pop(index)
             self.pods[subject] = replace(pod, released=(self.life.ended or begin) if end == LATEST else end)
         self.counts.undated = 0
 
-    def scratch_copy(self) -> "TrackedJob":
-        """A copy that `settle` and `build_row` may change."""
+    def mutable_copy(self) -> "TrackedJob":
+        """A copy that `recompute_stage_and_demand` and `build_row` may change."""
         other = copy(self)
         other.life, other.accounts = copy(self.life), self.accounts.copy()
         if self.counts.undated:
@@ -405,9 +410,9 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         accounts = self.accounts
         life = (self.life if self.was_queued else replace(self.life, admitted=0)).with_ascending_timestamps()
         for pod in self.pods.values():
-            accounts.add_pod(pod)
+            accounts.add_pod_gpu_periods(pod)
             if pod.stage == ON_NODE:
-                accounts.add_victim(pod)
+                accounts.record_if_preempted(pod)
         if accounts.wants:
             accounts.waiting.append(GpuPeriod(accounts.wants_since or 0, None, accounts.wants))
         waiting = (GpuPeriod(max(each.begin, life.created), each.end, each.gpus) for each in accounts.waiting)

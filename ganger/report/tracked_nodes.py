@@ -16,7 +16,7 @@ from ganger.report.rows import CapacityStep, NodeHealth
 
 
 class NodeSteps(msgspec.Struct):
-    """The nodes' `steps` not handed over yet. `latest` has those that still count of each node with GPUs.
+    """The changes of node capacity not handed over yet. `latest` has those in force, by GPU node.
 
     `not_ready` has since when a node is so, 0 if that is unknown. `selected` are the keys of the labels that
     jobs have selected. It is `in_first_list` until a node changes while the log watches.
@@ -44,7 +44,7 @@ class TrackedNodes:
     def __init__(self, state: State, kept: NodeSteps) -> None:
         self._state, self.kept, self.counts = state, kept, GpuCounts(state)
 
-    def read_readiness(self, node: str, manifest: msgspec.Raw | bytes) -> None:
+    def record_node_readiness(self, node: str, manifest: msgspec.Raw | bytes) -> None:
         """Note whether `node` is ready. In a simulated cluster, every node is."""
         state, status = self._state, msgspec.json.decode(manifest, type=_Node).status
         conditions = (status and status.conditions) or []
@@ -65,13 +65,18 @@ class TrackedNodes:
         kept, changed = self.kept, set()
         self.counts.invalidate(nodes)
         for node in nodes:
-            new, old = self._current_step(node, at), kept.latest.get(node, [CapacityStep(at, 0, node)])[-1]
+            new, old = (
+                self._current_capacity_step(node, at),
+                kept.latest.get(node, [CapacityStep(at, 0, node)])[-1],
+            )
             if new == replace(old, at=at):
                 continue
             if new.gpus and (new.gpus, new.model, new.offers) != (old.gpus, old.model, old.offers):
                 changed.add(node)
             kept.in_first_list &= is_late
-            self._add_steps(node, self._backdated_steps(new) if kept.in_first_list else [new])
+            self._add_capacity_steps(
+                node, self._backdated_capacity_steps(new) if kept.in_first_list else [new]
+            )
         return changed
 
     def track_selected_labels(self, needs: Iterable[GpuNeed]) -> None:
@@ -80,16 +85,16 @@ class TrackedNodes:
         if keys := {key for need in needs for key in need.label_keys() if key not in kept.selected}:
             kept.selected = sorted({*kept.selected, *keys})
             for node, steps in list(kept.latest.items()):
-                if (labels := self._selected_labels(node)) != steps[-1].labels:
-                    self._add_steps(node, [replace(each, labels=labels) for each in steps])
+                if (labels := self._labels_used_by_selectors(node)) != steps[-1].labels:
+                    self._add_capacity_steps(node, [replace(each, labels=labels) for each in steps])
 
-    def _add_steps(self, node: str, steps: list[CapacityStep]) -> None:
+    def _add_capacity_steps(self, node: str, steps: list[CapacityStep]) -> None:
         self.kept.steps += steps
         self.kept.latest[node] = steps
         if not steps[-1].gpus:
             del self.kept.latest[node]
 
-    def _backdated_steps(self, step: CapacityStep) -> list[CapacityStep]:
+    def _backdated_capacity_steps(self, step: CapacityStep) -> list[CapacityStep]:
         """Date `step` back to time 0. A node counts as not ready only since its condition changed."""
         if not (since := min(self.kept.not_ready.get(step.node, 0), step.at)):
             return [replace(step, at=0)]
@@ -97,7 +102,7 @@ class TrackedNodes:
         health = NodeHealth(self._state.nodes.facts(step.node).unschedulable)
         return [replace(step, at=0, health=health, taints=taints), replace(step, at=since)]
 
-    def _current_step(self, node: str, at: int) -> CapacityStep:
+    def _current_capacity_step(self, node: str, at: int) -> CapacityStep:
         if node not in self._state.node_records:
             self.kept.not_ready.pop(node, None)
         if not (cards := self.counts.of_node(node)).total:
@@ -108,12 +113,12 @@ class TrackedNodes:
             *(at, cards.total, node, cards.model),
             health=NodeHealth.NOT_READY if node in self.kept.not_ready else NodeHealth(is_cordoned),
             offers=cards.offers,
-            labels=self._selected_labels(node),
+            labels=self._labels_used_by_selectors(node),
             taints=facts.taints,
             by_resource=tuple(cards.gpus_by_resource().items()),
             unknown=tuple(name for name, share in cards.shares if share.cards and not share.known),
         )
 
-    def _selected_labels(self, node: str) -> tuple[tuple[str, str], ...]:
+    def _labels_used_by_selectors(self, node: str) -> tuple[tuple[str, str], ...]:
         labels = self._state.nodes.facts(node).labels
         return tuple((key, labels[key]) for key in self.kept.selected if key in labels)

@@ -52,12 +52,12 @@ class TrackedPods:
         fraction = (
             _parse_gpu_fraction(bytes(metadata.annotations)) if scheduler_allows_fractions(pod.spec) else None
         )
-        self.add_pod(pod, _parse_maker(bytes(metadata.owners), pod.labels), fraction, added.times)
+        self.add_pod(pod, _parse_owners_and_labels(bytes(metadata.owners), pod.labels), fraction, added.times)
 
     def add_pod(
         self, pod: Pod, maker: OwnerMetadata, fraction: GpuFraction | None, times: ev.PodTimes | None = None
     ) -> PodLife:
-        life = PodLife(maker, self.seen.best_time(pod.created_us), pod.group, fraction)
+        life = PodLife(maker, self.seen.log_or_object_time(pod.created_us), pod.group, fraction)
         life.gpus = self._nodes.counts.of_pod(pod, fraction)
         life.update_from_pod(pod, self.seen, times)
         job = self._filing.find_or_create_job(pod.subject, maker)
@@ -67,10 +67,12 @@ class TrackedPods:
         if maker.owners:
             kind = maker.owners[0].kind
             job.is_service |= kind in _SERVING_OWNERS
-            job.is_old_service |= kind == "DaemonSet" or _is_old_service(job.subject, life.created, self.seen)
+            job.is_old_service |= kind == "DaemonSet" or _is_service_older_than_log(
+                job.subject, life.created, self.seen
+            )
         self._filing.add_member(pod.subject, life, job)
         if maker.owners:
-            self._adopt_group(pod)
+            self._move_ownerless_group_to_job(pod)
         return life
 
     def _record_gpu_need(self, job: TrackedJob, life: PodLife) -> None:
@@ -78,8 +80,8 @@ class TrackedPods:
             job.asks += (need,)
             self._nodes.track_selected_labels((need,))
 
-    def _adopt_group(self, pod: Pod) -> None:
-        """A group without an owner belongs to the job that makes its Pods."""
+    def _move_ownerless_group_to_job(self, pod: Pod) -> None:
+        """Move a group without an owner to the job that makes its Pods."""
         job_of = self._filing.job_of
         job = job_of.get(pod.subject)
         if job is None or pod.group is None or job_of.get(f"{POD_GROUP}/{pod.group}") is job:
@@ -91,22 +93,22 @@ class TrackedPods:
                 self._filing.reassign_member(subject, job)
 
     def on_pod_updated(self, updated: ev.PodUpdated) -> None:
-        if (life := self.refresh_pod(updated.key, updated.times)) is None:
+        if (life := self.refresh_pod_from_state(updated.key, updated.times)) is None:
             return
         if updated.spared:
             life.preempted = None
         had_owner, pod = bool(life.maker.owners), self._state.pods[updated.key]
         if updated.object is not UNSET and not had_owner:
-            life.maker = _parse_maker(bytes(_decode(updated.object).metadata.owners), pod.labels)
+            life.maker = _parse_owners_and_labels(bytes(_decode(updated.object).metadata.owners), pod.labels)
         if updated.group not in (None, life.group) or (life.maker.owners and not had_owner):
             life.group = updated.group or life.group
-            self.join_group(pod)
+            self.reassign_pod_and_its_group(pod)
 
-    def join_group(self, pod: Pod) -> None:
+    def reassign_pod_and_its_group(self, pod: Pod) -> None:
         self._filing.reassign_member(pod.subject)
-        self._adopt_group(pod)
+        self._move_ownerless_group_to_job(pod)
 
-    def refresh_pod(self, key: str, times: ev.PodTimes | None = None) -> PodLife | None:
+    def refresh_pod_from_state(self, key: str, times: ev.PodTimes | None = None) -> PodLife | None:
         subject = f"Pod/{key}"
         if (job := self._filing.job_of.get(subject)) is None:
             return None
@@ -122,41 +124,42 @@ class TrackedPods:
         if stage != life.stage or started != life.started:
             if stage <= ON_NODE < life.stage and life.node:
                 job.correct_pod_end_times((life,))
-                job.accounts.add_victim(life)
+                job.accounts.record_if_preempted(life)
             ended = life.released if life.is_exact else None
-            self._filing.mark_changed(
+            self._filing.mark_job_changed(
                 job, life.bound or 0 if life.stage == ON_NODE else ended or self.seen.at
             )
         return life
 
-    def on_pod_evicted(self, evicted: ev.PodEvicted) -> None:
-        if (life := self.refresh_pod(evicted.pod)) is not None and not evicted.released:
-            life.preempted = self.seen.best_time(evicted.at)
+    def mark_pod_preempted(self, evicted: ev.PodEvicted) -> None:
+        if (life := self.refresh_pod_from_state(evicted.pod)) is not None and not evicted.released:
+            life.preempted = self.seen.log_or_object_time(evicted.at)
 
-    def on_pod_verdict(self, job: TrackedJob, life: PodLife, verdict: ev.VerdictObserved) -> None:
+    def update_preemption_from_condition(
+        self, job: TrackedJob, life: PodLife, verdict: ev.VerdictObserved
+    ) -> None:
         if verdict.status != "True":
             life.preempted = None if verdict.condition == DISRUPTION_TARGET else life.preempted
         elif verdict.reason in PREEMPTION_REASONS and life.preempted is None:
-            life.preempted = self.seen.best_time(verdict.since)
+            life.preempted = self.seen.log_or_object_time(verdict.since)
             if life.stage > ON_NODE and life.node:  # its end was seen first
-                job.accounts.add_victim(life)
+                job.accounts.record_if_preempted(life)
 
-    def on_pod_status(self, key: str, stored: ReadObject | None) -> None:
+    def update_container_failures(self, key: str, stored: ReadObject | None) -> None:
         """Apply `stored`, the PodStatus of the Pod `key`; None if its containers no longer fail."""
         if (job := self._filing.job_of.get(subject := f"Pod/{key}")) is None:
             return
         life, status = job.pods[subject], {} if stored is None else stored.manifest["status"]
         ran, could_not_start = life.runs_or_succeeded, life.cannot_start
         job.counts.add(life, -1)
-        life.read_container_failures(status, has_job_started=job.life.started is not None)
+        life.update_from_container_status(status, has_job_started=job.life.started is not None)
         job.counts.add(life, 1)
         if could_not_start and not life.cannot_start and life.stage == ON_NODE:
-            self.refresh_pod(key)
+            self.refresh_pod_from_state(key)
         elif ran != life.runs_or_succeeded:
-            self._filing.mark_changed(job, 0)
+            self._filing.mark_job_changed(job, 0)
 
     def recount_gpus(self, key: str) -> None:
-        """Count the Pod's GPUs again, after its node or one of its claims has changed."""
         job = self._filing.job_of.get(subject := f"Pod/{key}")
         if job is None or (life := job.pods[subject]).stage > ON_NODE:
             return
@@ -165,22 +168,22 @@ class TrackedPods:
             life.set_gpus(gpus, self.seen.at)
             job.counts.add(life, 1)
             self._record_gpu_need(job, life)
-            self._filing.mark_changed(job, self.seen.at)
+            self._filing.mark_job_changed(job, self.seen.at)
 
-    def recount_gpus_on(self, nodes: Collection[str]) -> None:
+    def recount_gpus_on_nodes(self, nodes: Collection[str]) -> None:
         for job in self._filing.jobs:
             for subject, life in job.pods.items():
                 if life.node in nodes:
                     self.recount_gpus(subject.partition("/")[2])
 
 
-def _is_old_service(subject: str, created: int, seen: SeenTime) -> bool:
+def _is_service_older_than_log(subject: str, created: int, seen: SeenTime) -> bool:
     """Whether the log first sees a service so late that its first Pods may have been replaced."""
     return created < seen.at - _OLD_SERVICE_AGE_US and subject.startswith(SERVICE_PREFIXES)
 
 
 @lru_cache(maxsize=1024)
-def _parse_maker(owners: bytes, labels: tuple[tuple[str, str], ...]) -> OwnerMetadata:
+def _parse_owners_and_labels(owners: bytes, labels: tuple[tuple[str, str], ...]) -> OwnerMetadata:
     """Parse a Pod's owners and labels. Cached, since the Pods of one template share them."""
     return OwnerMetadata.from_metadata(
         {"ownerReferences": msgspec.json.decode(owners), "labels": dict(labels)}

@@ -42,7 +42,10 @@ from ganger.report.tracked_pods import SERVICE_PREFIXES, TrackedPods
 from ganger.worker.cluster import Cluster
 
 FORMAT: Final = 4
-"""The version of the rows and of the result of `save`. Raise it when the same log gives others."""
+"""The version of the rows and of the result of `serialize_checkpoint`.
+
+Raise it when the same log gives others.
+"""
 
 
 class _Checkpoint(msgspec.Struct):
@@ -52,7 +55,10 @@ class _Checkpoint(msgspec.Struct):
 
 
 class JobTracker:
-    """Folds events into `state` and into rows. `saved` is what `save` gave at the position of `state`."""
+    """Folds events into `state` and into rows.
+
+    `saved` is what `serialize_checkpoint` gave at the position of `state`.
+    """
 
     FORMAT: Final = FORMAT
 
@@ -61,7 +67,7 @@ class JobTracker:
         self._kept = kept = _Checkpoint() if saved is None else msgspec.json.decode(saved, type=_Checkpoint)
         self._filing = JobIndex(state, kept.open)
         self._nodes = TrackedNodes(state, kept.nodes)
-        self._pods = TrackedPods(state, self._filing, self._nodes, self._seen_at(state.at))
+        self._pods = TrackedPods(state, self._filing, self._nodes, self._observation_time(state.at))
         self._parts = TrackedParts(state, self._filing, self._nodes, self._pods)
         self._notes = self._handlers_by_type()
         if saved is None and state.position:
@@ -77,12 +83,11 @@ class JobTracker:
         taken, kept.closed, kept.nodes.steps = (kept.closed, kept.nodes.steps), [], []
         return taken
 
-    def open_rows(self) -> list[JobRow]:
-        """The rows of all jobs that are not closed."""
-        copies = [job.scratch_copy() for job in self._filing.jobs if job.counts_in_report]
+    def rows_of_open_jobs(self) -> list[JobRow]:
+        copies = [job.mutable_copy() for job in self._filing.jobs if job.counts_in_report]
         for job in copies:
             if job.id in self._kept.open.unsettled:
-                job.settle()
+                job.recompute_stage_and_demand()
         return list(map(self._build_row, copies))
 
     def row_id_of(self, record: Pod | Group) -> str | None:
@@ -90,7 +95,7 @@ class JobTracker:
         job = self._filing.job_of.get(record.subject)
         return None if job is None else job.id
 
-    def save(self) -> bytes:
+    def serialize_checkpoint(self) -> bytes:
         return msgspec.json.encode(self._kept)
 
     def _build_row(self, job: TrackedJob) -> JobRow:
@@ -104,7 +109,7 @@ class JobTracker:
     def _namespace_labels(self, job: TrackedJob) -> Mapping[str, str]:
         return self.state.nodes.pods_on_nodes.namespaces.get(job.subject.split("/")[1], {})
 
-    def _seen_at(self, at: int) -> SeenTime:
+    def _observation_time(self, at: int) -> SeenTime:
         is_list = self.state.observed is not None and self.state.observed.source == "objects"
         return SeenTime(at, 0) if is_list else SeenTime(at)
 
@@ -118,7 +123,7 @@ class JobTracker:
         positions += [each.manifest for each in groups] + [each.manifest for each in annotated]
         manifests = cluster.manifests_at(positions) if positions else {}
         for name, node in state.node_records.items():
-            self._nodes.read_readiness(name, msgspec.json.encode(manifests[node.manifest]))
+            self._nodes.record_node_readiness(name, msgspec.json.encode(manifests[node.manifest]))
         self._nodes.record_capacity(sorted(state.node_records), state.at, is_late=True)
         for kind, objects in sorted(state.read_objects.items()):
             for key in sorted(objects) if is_job_kind(kind) else ():
@@ -132,23 +137,23 @@ class JobTracker:
             if (said := pod.disruption) and said.status == "True" and said.reason in PREEMPTION_REASONS:
                 life.preempted = said.since
         for key, found in sorted(state.read_objects.get(POD_STATUS.name, {}).items()):
-            self._pods.on_pod_status(key, found)
+            self._pods.update_container_failures(key, found)
 
     def _dispatch_events(self, events: Iterable[ev.Event]) -> Iterator[ev.Event]:
         """Yield `events`, and call the handler of each after `fold` has applied it."""
         pods, notes = self._pods, self._notes
         for event in events:
             if event.at != pods.seen.at:
-                self._settle_changed_jobs()
-                pods.seen = self._seen_at(event.at)
+                self._update_and_close_changed_jobs()
+                pods.seen = self._observation_time(event.at)
             yield event
             if (note := notes.get(type(event.payload))) is not None:
                 note(event.payload)
 
-    def _settle_changed_jobs(self) -> None:
+    def _update_and_close_changed_jobs(self) -> None:
         kept = self._kept.open
         for job in [kept.jobs[each] for each in kept.unsettled]:
-            job.settle()
+            job.recompute_stage_and_demand()
             if job.life.bound is not None and not job.namespace_labels:
                 job.namespace_labels = self._namespace_labels(job)
             if job.life.ended is not None and (not (job.pods or job.parts) or self._has_ended_for_good(job)):
@@ -158,7 +163,7 @@ class JobTracker:
         kept.unsettled.clear()
 
     def _has_ended_for_good(self, job: TrackedJob) -> bool:
-        """The rest of a list can still bring Pods of a job that ended earlier."""
+        """Whether no more Pods can come. The rest of a list can bring Pods of a job that ended earlier."""
         if job.life.started is None or job.life.ended != self._pods.seen.at:
             return False
         if job.subject.startswith(f"{POD.name}/"):
@@ -172,73 +177,73 @@ class JobTracker:
         handlers: dict[tuple[type, ...], Callable[[Any], object]] = {
             (ev.PodAdded,): pods.on_pod_added,
             (ev.PodUpdated,): pods.on_pod_updated,
-            (ev.PodEvicted,): pods.on_pod_evicted,
+            (ev.PodEvicted,): pods.mark_pod_preempted,
             (ev.PodBound, ev.PodPlaced, ev.PodAssumed, ev.BindingCompleted, ev.BindingFailed): (
-                lambda changed: pods.refresh_pod(changed.pod)
+                lambda changed: pods.refresh_pod_from_state(changed.pod)
             ),
-            (ev.PodGroupAdded, ev.PodGroupUpdated): parts.on_group_event,
-            (ev.CompositePodGroupAdded, ev.CompositePodGroupUpdated): parts.on_group_event,
-            (ev.PodDeleted,): lambda gone: self._on_object_deleted(POD.name, gone.key),
-            (ev.PodGroupDeleted, ev.CompositePodGroupDeleted): lambda gone: self._on_object_deleted(
+            (ev.PodGroupAdded, ev.PodGroupUpdated): parts.add_or_update_group,
+            (ev.CompositePodGroupAdded, ev.CompositePodGroupUpdated): parts.add_or_update_group,
+            (ev.PodDeleted,): lambda gone: self._remove_deleted_object(POD.name, gone.key),
+            (ev.PodGroupDeleted, ev.CompositePodGroupDeleted): lambda gone: self._remove_deleted_object(
                 ev.kind_of(gone), gone.key
             ),
-            (ev.ObjectGone,): lambda gone: self._on_object_deleted(gone.kind, gone.key),
-            (ev.ObjectObserved,): self._on_object_observed,
-            (ev.VerdictObserved,): self._on_verdict,
-            (ev.ClusterObserved,): self._on_cluster_observed,
-            (ev.NodeAdded, ev.NodeUpdated, ev.NodeDeleted): self._on_node_event,
+            (ev.ObjectGone,): lambda gone: self._remove_deleted_object(gone.kind, gone.key),
+            (ev.ObjectObserved,): self._apply_observed_object,
+            (ev.VerdictObserved,): self._apply_observed_condition,
+            (ev.ClusterObserved,): self._reset_observation_time,
+            (ev.NodeAdded, ev.NodeUpdated, ev.NodeDeleted): self._update_node_capacity,
             (
                 ev.ResourceSliceAdded,
                 ev.ResourceSliceUpdated,
                 ev.ResourceSliceDeleted,
-            ): self._on_resource_slice_event,
-            (ev.ResourceClaimAdded, ev.ResourceClaimUpdated): self._on_resource_claim_event,
-            (ev.ResourceClaimTemplateAdded,): lambda added: parts.on_claim_added(added.key),
+            ): self._recount_gpus_for_slice,
+            (ev.ResourceClaimAdded, ev.ResourceClaimUpdated): self._recount_gpus_for_claim,
+            (ev.ResourceClaimTemplateAdded,): lambda added: parts.recount_jobs_lacking_claims(added.key),
             (ev.SchedulerConfigured, ev.DeviceClassAdded, ev.DeviceClassUpdated, ev.DeviceClassDeleted): (
                 lambda seen: self._recount_node_gpus(sorted(self.state.node_records), seen)
             ),
         }
         return {each: note for types, note in handlers.items() for each in types}
 
-    def _on_object_deleted(self, kind: str, key: str) -> None:
+    def _remove_deleted_object(self, kind: str, key: str) -> None:
         if kind == POD_STATUS.name:
-            self._pods.on_pod_status(key, None)
+            self._pods.update_container_failures(key, None)
         else:
-            self._filing.on_member_deleted(f"{kind}/{key}", self._pods.seen.at)
+            self._filing.remove_deleted_member(f"{kind}/{key}", self._pods.seen.at)
 
-    def _on_object_observed(self, seen: ev.ObjectObserved) -> None:
+    def _apply_observed_object(self, seen: ev.ObjectObserved) -> None:
         if seen.kind == POD_STATUS.name:
-            self._pods.on_pod_status(seen.key, self.state.read_objects[seen.kind][seen.key])
+            self._pods.update_container_failures(seen.key, self.state.read_objects[seen.kind][seen.key])
         else:
-            self._parts.on_object_observed(seen)
+            self._parts.add_or_update_job_object(seen)
 
-    def _on_verdict(self, verdict: ev.VerdictObserved) -> None:
+    def _apply_observed_condition(self, verdict: ev.VerdictObserved) -> None:
         if (job := self._filing.job_of.get(verdict.subject)) is None:
             return
         if verdict.subject in job.pods:
-            self._pods.on_pod_verdict(job, job.pods[verdict.subject], verdict)
+            self._pods.update_preemption_from_condition(job, job.pods[verdict.subject], verdict)
         else:
-            self._parts.on_part_verdict(job, job.parts[verdict.subject], verdict)
+            self._parts.update_admission_from_condition(job, job.parts[verdict.subject], verdict)
 
-    def _on_cluster_observed(self, _: ev.ClusterObserved) -> None:
-        self._pods.seen = self._seen_at(self._pods.seen.at)
+    def _reset_observation_time(self, _: ev.ClusterObserved) -> None:
+        self._pods.seen = self._observation_time(self._pods.seen.at)
 
-    def _on_node_event(self, seen: ev.Added | ev.Updated | ev.Deleted) -> None:
+    def _update_node_capacity(self, seen: ev.Added | ev.Updated | ev.Deleted) -> None:
         if isinstance(manifest := getattr(seen, "object", None), msgspec.Raw):
-            self._nodes.read_readiness(seen.key, manifest)
+            self._nodes.record_node_readiness(seen.key, manifest)
         self._recount_node_gpus([seen.key], seen if isinstance(seen, ev.Added) else None)
 
-    def _on_resource_slice_event(self, seen: ev.Added | ev.Updated | ev.Deleted) -> None:
+    def _recount_gpus_for_slice(self, seen: ev.Added | ev.Updated | ev.Deleted) -> None:
         known, found = self._kept.nodes.node_of_slice, self.state.devices.pools.slices.get(seen.key)
         if found is not None and found.reach is not None and found.reach.node_name:
             known[seen.key] = found.reach.node_name
         node = known.pop(seen.key, None) if found is None else known.get(seen.key)
         self._recount_node_gpus([node] if node else sorted(self.state.node_records), seen)
 
-    def _on_resource_claim_event(self, seen: ev.Added | ev.Updated) -> None:
+    def _recount_gpus_for_claim(self, seen: ev.Added | ev.Updated) -> None:
         claim, namespace = self.state.devices.claims[seen.key], seen.key.partition("/")[0]
         if isinstance(seen, ev.Added):
-            self._parts.on_claim_added(seen.key)
+            self._parts.recount_jobs_lacking_claims(seen.key)
         for user in claim.reserved_for:
             self._pods.recount_gpus(f"{namespace}/{user.name}")
 
@@ -247,10 +252,10 @@ class JobTracker:
         seen, is_late, manifest = self._pods.seen, False, getattr(cause, "object", None)
         if isinstance(manifest, msgspec.Raw) and self._kept.nodes.in_first_list:
             created = parse_time_or(read_metadata(manifest).creation_timestamp, seen.at)
-            is_late = not seen.slack or seen.best_time(created) < seen.at
+            is_late = not seen.slack or seen.log_or_object_time(created) < seen.at
         changed = self._nodes.record_capacity(nodes, seen.at, is_late=is_late)
         if in_use := {node for node in changed if self.state.nodes.pods(node)}:
-            self._pods.recount_gpus_on(in_use)
+            self._pods.recount_gpus_on_nodes(in_use)
 
 
 # What the events of groups, and of the objects of jobs, do to their jobs.
@@ -268,25 +273,25 @@ class TrackedParts:
 
     # Groups
 
-    def on_group_event(self, seen: ev.Added | ev.Updated) -> None:
+    def add_or_update_group(self, seen: ev.Added | ev.Updated) -> None:
         group = self._state.groups_of_kind(ev.kind_of(seen))[seen.key]
         if isinstance(seen, ev.Added):
             is_plain = not group.foreign and _NAMES_JOB.search(seen.object) is None
             self.add_group(group, {"metadata": {}} if is_plain else msgspec.json.decode(seen.object))
         elif (job := self._filing.job_of.get(group.subject)) is not None and seen.object is not UNSET:
-            self._read_group(job, group, msgspec.json.decode(seen.object), is_update=True)
+            self._update_group_from_manifest(job, group, msgspec.json.decode(seen.object), is_update=True)
 
     def add_group(self, group: Group, manifest: Mapping[str, Any]) -> None:
         state, filing, subject = self._state, self._filing, group.subject
         part = TrackedPart(
             OwnerMetadata.from_metadata(manifest["metadata"]),
-            self._pods.seen.best_time(group.created_us),
+            self._pods.seen.log_or_object_time(group.created_us),
             is_group=True,
         )
         job = filing.find_or_create_job(subject, part.maker)
         part.is_top = job.subject == subject
         filing.add_member(subject, part, job)
-        self._read_group(job, group, manifest, is_update=False)
+        self._update_group_from_manifest(job, group, manifest, is_update=False)
         for kind in QUEUED_KINDS if group.foreign else ():
             self._refresh_queue_status(kind, group.key)
         for below in _groups_in_tree(state.forest.tree(group)) if group.kind == COMPOSITE else (group,):
@@ -295,40 +300,42 @@ class TrackedParts:
                 filing.reassign_member(below.subject)
             if below.kind == POD_GROUP and (members := state.members.get(below.key)) is not None:
                 for key in sorted((*members.pending, *members.bound, *members.foreign)):
-                    self._pods.join_group(state.pods[key])
+                    self._pods.reassign_pod_and_its_group(state.pods[key])
 
-    def _read_group(
+    def _update_group_from_manifest(
         self, job: TrackedJob, group: Group, manifest: Mapping[str, Any], *, is_update: bool
     ) -> None:
         state, part = self._state, job.parts[group.subject]
         if group.foreign:
-            part.read_group_requests(self._gpus, manifest)
-        self._copy_labels_and_needs(job, part, manifest, is_update=is_update)
+            part.update_gpus_from_group_spec(self._gpus, manifest)
+        self._copy_labels_and_gpu_needs_to_job(job, part, manifest, is_update=is_update)
         root = group if group.parent is None else root_group_of(state, group) or group
         if (above := self._filing.job_of.get(root.subject)) is not None:
             is_alone = root.kind == POD_GROUP
             above.parts[root.subject].needs = (
                 root.min_count if is_alone else min_pods_of_tree(state.forest.tree(root))
             )
-        self._filing.mark_changed(job, 0)
+        self._filing.mark_job_changed(job, 0)
 
     def _refresh_queue_status(self, kind: str, key: str) -> None:
         state, seen = self._state, self._pods.seen
-        found = state.read_objects.get(kind, {}).get(key)
+        stored = state.read_objects.get(kind, {}).get(key)
         group = state.composites.get(key) or state.groups.get(key)
-        if found is None or group is None or (job := self._filing.job_of.get(group.subject)) is None:
+        if stored is None or group is None or (job := self._filing.job_of.get(group.subject)) is None:
             return
         part = job.parts[group.subject]
         with suppress(*PARSE_ERRORS):  # `why` says what is wrong; the verdicts still count
-            for at in part.read_queue_status(kind, found, seen):
+            for at in part.update_from_queue_status(kind, stored, seen):
                 job.record_queue_preemption(at, key)
-        self._filing.mark_changed(
+        self._filing.mark_job_changed(
             job, 0 if part.created < seen.at and job.accounts.wants_since is None else seen.at
         )
 
-    def on_part_verdict(self, job: TrackedJob, part: TrackedPart, verdict: ev.VerdictObserved) -> None:
+    def update_admission_from_condition(
+        self, job: TrackedJob, part: TrackedPart, verdict: ev.VerdictObserved
+    ) -> None:
         seen = self._pods.seen
-        at = seen.best_time(verdict.since)
+        at = seen.log_or_object_time(verdict.since)
         if verdict.condition == ADMITTED:
             holds = verdict.status != "True"
             if verdict.reason in PREEMPTION_REASONS and part.admitted and not part.holds:
@@ -340,29 +347,29 @@ class TrackedParts:
             return
         if part.holds != holds:
             part.set_gated(holds, seen)
-            self._filing.mark_changed(job, at)
+            self._filing.mark_job_changed(job, at)
 
     # The objects of jobs
 
-    def on_object_observed(self, seen: ev.ObjectObserved) -> None:
+    def add_or_update_job_object(self, seen: ev.ObjectObserved) -> None:
         if seen.kind in QUEUED_KINDS:
             self._refresh_queue_status(seen.kind, seen.key)
         elif is_job_kind(seen.kind):
-            subject, found = f"{seen.kind}/{seen.key}", self._state.read_objects[seen.kind][seen.key]
-            if found.arrival == found.revision:
-                self._filing.on_member_deleted(subject, self._pods.seen.at)
-                self.add_job_object(seen.kind, found)
-            elif (job := self._filing.job_of.get(subject)) and job.parts[subject].note_relevant_change(
-                seen.kind, found
+            subject, stored = f"{seen.kind}/{seen.key}", self._state.read_objects[seen.kind][seen.key]
+            if stored.arrival == stored.revision:
+                self._filing.remove_deleted_member(subject, self._pods.seen.at)
+                self.add_job_object(seen.kind, stored)
+            elif (job := self._filing.job_of.get(subject)) and job.parts[subject].detect_relevant_change(
+                seen.kind, stored
             ):
-                self._on_job_object_changed(job, job.parts[subject], seen.kind, found.manifest)
+                self._apply_job_object_change(job, job.parts[subject], seen.kind, stored.manifest)
 
-    def _on_job_object_changed(
+    def _apply_job_object_change(
         self, job: TrackedJob, part: TrackedPart, kind: str, manifest: Mapping[str, Any]
     ) -> None:
         at, was_standing = self._pods.seen.at, part.is_standing and not part.pods
-        is_scaled_to_zero = self._read_job_object(part, kind, manifest)
-        self._copy_labels_and_needs(job, part, manifest, is_update=True)
+        is_scaled_to_zero = self._update_part_from_manifest(part, kind, manifest)
+        self._copy_labels_and_gpu_needs_to_job(job, part, manifest, is_update=True)
         if was_standing and part.pods and not job.has_begun:
             job.note_creation_time(at)
         if part.ended is not None and part.ended < at:
@@ -372,42 +379,42 @@ class TrackedParts:
             and job.has_begun
             and (part.is_top or not any(p.pods for p in job.parts.values()))
         ):
-            self._filing.end_run(job, at)
+            self._filing.end_run_of_scaled_down_service(job, at)
         else:
-            self._filing.mark_changed(job, part.ended or at)
+            self._filing.mark_job_changed(job, part.ended or at)
 
     def add_job_object(self, kind: str, stored: ReadObject) -> None:
         manifest, seen, word = stored.manifest, self._pods.seen, kind.partition(".")[0]
         if word in JOB_CREATOR_KINDS:
             return
-        subject, own = f"{kind}/{stored.key}", f"{word}/{stored.key}"
+        subject, short_subject = f"{kind}/{stored.key}", f"{word}/{stored.key}"
         part = TrackedPart(
             OwnerMetadata((OwnerRef(kind, stored.key.partition("/")[2], stored.uid),), ()),
             seen.at,
             is_group=False,
         )
         with suppress(ValueError):  # a file can have any text there, which is then ignored
-            part.created = seen.best_time(
+            part.created = seen.log_or_object_time(
                 parse_time_or(manifest["metadata"].get("creationTimestamp"), seen.at)
             )
         # It may have had other Pods.
-        part.is_standing = part.created < seen.at and own.startswith(SERVICE_PREFIXES)
-        part.note_relevant_change(kind, stored)
-        self._read_job_object(part, kind, manifest)
+        part.is_standing = part.created < seen.at and short_subject.startswith(SERVICE_PREFIXES)
+        part.detect_relevant_change(kind, stored)
+        self._update_part_from_manifest(part, kind, manifest)
         job = self._filing.find_or_create_job(subject, part.maker)
-        part.is_top = job.subject in (own, subject) and job.uid == stored.uid
+        part.is_top = job.subject in (short_subject, subject) and job.uid == stored.uid
         if part.is_top and job.counts.placed:
             job.life.forget_reaching_state(JobState.STARTING)  # only now is it known how many Pods it needs
         self._filing.add_member(subject, part, job)
-        self._copy_labels_and_needs(job, part, manifest, is_update=False)
-        self._filing.adopt_early_members(own, stored.uid, job)
+        self._copy_labels_and_gpu_needs_to_job(job, part, manifest, is_update=False)
+        self._filing.adopt_early_members(short_subject, stored.uid, job)
         if part.ended is not None:
             job.correct_pod_end_times(job.pods.values())
 
-    def _read_job_object(self, part: TrackedPart, kind: str, manifest: Mapping[str, Any]) -> bool:
+    def _update_part_from_manifest(self, part: TrackedPart, kind: str, manifest: Mapping[str, Any]) -> bool:
         """Update `part` from `manifest`; return whether the job was just scaled to zero."""
         with suppress(*PARSE_ERRORS):  # `why` says what is wrong with it; its Pods still count
-            is_scaled_to_zero = part.read_job(
+            is_scaled_to_zero = part.update_from_job_manifest(
                 self._gpus, readers_in(self._state)[kind], manifest, self._pods.seen
             )
             if part.lacks_claim:
@@ -416,23 +423,23 @@ class TrackedParts:
             return is_scaled_to_zero
         return False
 
-    def on_claim_added(self, key: str) -> None:
-        """A job can be applied before its claim, or before the template of its claims."""
+    def recount_jobs_lacking_claims(self, key: str) -> None:
+        """Count GPUs again for the jobs that were applied before their claim or claim template."""
         namespace = key.partition("/")[0]
         for subject in sorted(each for each in self._lacking_claims if each.split("/")[1] == namespace):
             self._lacking_claims.remove(subject)
             kind, _, own = subject.partition("/")
             if (job := self._filing.job_of.get(subject)) is not None and job.parts[subject].lacks_claim:
-                self._on_job_object_changed(
+                self._apply_job_object_change(
                     job, job.parts[subject], kind, self._state.read_objects[kind][own].manifest
                 )
                 for pod in job.pods:
                     self._pods.recount_gpus(pod.partition("/")[2])
 
-    def _copy_labels_and_needs(
+    def _copy_labels_and_gpu_needs_to_job(
         self, job: TrackedJob, part: TrackedPart, manifest: Mapping[str, Any], *, is_update: bool
     ) -> None:
-        """Until a job has Pods, its templates stand for them. The labels of its top override theirs.
+        """Copy from the templates until the job has Pods. The labels of its top object override theirs.
 
         Once it has had nodes, a new value of a label would move its past GPU-hours to another group.
         """

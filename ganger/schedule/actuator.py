@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class TurnContext:
-    """The input of an actuator for one turn. Every event in the State of `cluster` is already committed."""
+    """The input for one pass of the leader's loop. Every event in `cluster` is already committed."""
 
     cluster: Cluster
     now: int
@@ -42,7 +42,7 @@ class Actuator(Protocol):
     Pods are current. There are many turns a second, so a turn without work must be cheap.
     """
 
-    def turn(self, turn_context: TurnContext) -> Sequence[Payload]:
+    def reconcile_once(self, turn_context: TurnContext) -> Sequence[Payload]:
         """Send requests and read answers, without waiting. Returns the facts to commit, as one batch."""
 
     def close(self) -> None:
@@ -75,24 +75,26 @@ def node_rejection_reason(state: State, pod: Pod) -> str | None:
 
 
 def below_minimum_message(state: State, pods: Sequence[Pod]) -> str | None:
-    """A sentence on a group of the assumed `pods` that would stay below its minimum; None if none would."""
+    """Describe a group of the assumed `pods` that would stay below its minimum size; None if none would."""
     leaves = dict.fromkeys(pod.group for pod in pods if pod.group is not None)
     chains = [chain for chain in map(state.chain_to_root, leaves) if chain.flaw is None]
     groups = {(group.kind, group.key): group for chain in chains for group in chain.groups}
     for group in groups.values():
-        if not state.forest.tree(group).has_minimum(partial(_placed_member_count, state)):
+        if not state.forest.tree(group).has_minimum(partial(_count_members_with_node, state)):
             return f"{group.kind} {group.key} has lost members before they were bound"
     return None
 
 
-def _placed_member_count(state: State, leaf: str) -> int:
+def _count_members_with_node(state: State, leaf: str) -> int:
     """Count the Pods of a PodGroup that have a node. A leader counts with the Pods that follow it."""
     bound, lacks = state.members_of(leaf).bound, state.gpu.vacancies.get(f"{POD_GROUP}/{leaf}")
     followers = sum(each.node is None and each.pod in bound for each in lacks.expected) if lacks else 0
     return len(bound) + followers
 
 
-def latest_decision_about(cluster: Cluster, pod: Pod, kind: type[PodAssumed | PodEvicted]) -> Event | None:
+def latest_decision_event_for_pod(
+    cluster: Cluster, pod: Pod, kind: type[PodAssumed | PodEvicted]
+) -> Event | None:
     """The newest event of this `kind` about `pod`; None if the log was cut after it."""
     history = cluster.log.history(pod.subject, newest_first=True)
     return next((cluster.event(each.position) for each in history if each.type == kind.__name__), None)

@@ -38,7 +38,7 @@ _TRANSIENT: Final = (HTTPStatus.UNAUTHORIZED, HTTPStatus.REQUEST_TIMEOUT, HTTPSt
 
 
 class WriteRequest(NamedTuple):
-    """`path` has its query. `body` is sent as JSON; a PATCH is a strategic one unless `content_type` is set.
+    """A request to the API server. `path` has its query, and a PATCH is strategic by default.
 
     `urgent` requests go before all others. Otherwise the `lane`s take turns, and each preserves its order.
     """
@@ -52,7 +52,7 @@ class WriteRequest(NamedTuple):
 
 
 class ServerAnswer(NamedTuple):
-    """`code` is the HTTP status, or 0 if no answer came. Then `body` has the reason as `message`."""
+    """A response of the API server. `code` is 0 if none came; then `body` has the reason as `message`."""
 
     code: int
     body: Mapping[str, Any]
@@ -62,7 +62,7 @@ class ServerAnswer(NamedTuple):
         return HTTPStatus.OK <= self.code < HTTPStatus.MULTIPLE_CHOICES
 
     @property
-    def is_refusal(self) -> bool:
+    def is_permanent_refusal(self) -> bool:
         """Whether the request was certainly not carried out, and would fail again unchanged."""
         return (
             HTTPStatus.BAD_REQUEST <= self.code < HTTPStatus.INTERNAL_SERVER_ERROR
@@ -80,19 +80,16 @@ class ServerAnswer(NamedTuple):
 
 
 class RequestSender(Protocol):
-    """Sends requests to the API server."""
-
     def send(self, request: WriteRequest) -> Future[ServerAnswer]:
         """Queue `request` without blocking. The future can be cancelled until the request is sent."""
 
 
-def pod_path(key: str) -> str:
-    """The path of the Pod `namespace/name`."""
+def pod_api_path(key: str) -> str:
     namespace, _, name = key.partition("/")
     return f"/api/v1/namespaces/{namespace}/pods/{name}"
 
 
-def no_answer(reason: str) -> ServerAnswer:
+def no_response_placeholder(reason: str) -> ServerAnswer:
     return ServerAnswer(0, {"message": reason})
 
 
@@ -133,11 +130,10 @@ class RequestPool:
         self._threads: list[Thread] = []
 
     def send(self, request: WriteRequest) -> Future[ServerAnswer]:
-        """Queue `request` without blocking. The future can be cancelled until the request is sent."""
         future: Future[ServerAnswer] = Future()
         with self._changed:
             if self._is_closed:
-                future.set_result(no_answer("the scheduler has stopped"))
+                future.set_result(no_response_placeholder("the scheduler has stopped"))
                 return future
             self._unanswered.add(future)
             future.add_done_callback(self._unanswered.discard)
@@ -157,9 +153,9 @@ class RequestPool:
         with self._changed:
             for lanes in (self._urgent, self._others):
                 while lanes:
-                    _, future = _pop_and_rotate_lane(lanes, next(iter(lanes)))
+                    _, future = _pop_request_round_robin(lanes, next(iter(lanes)))
                     if future.set_running_or_notify_cancel():
-                        future.set_result(no_answer("the request was not sent"))
+                        future.set_result(no_response_placeholder("the request was not sent"))
         return not wait(self._unanswered.copy(), timeout_s).not_done
 
     def close(self) -> None:
@@ -173,7 +169,7 @@ class RequestPool:
             thread.join()
 
     def _tls_context(self) -> ssl.SSLContext:
-        return tls_context(self._access.cluster, self._credentials.certificate())
+        return tls_context(self._access.cluster, self._credentials.client_certificate())
 
     def _run_sender_loop(self, transport: Transport) -> None:
         while (queued := self._wait_for_next_request()) is not None:
@@ -198,12 +194,12 @@ class RequestPool:
                 for lanes in (self._urgent, self._others):
                     for name in lanes:
                         if name not in paused or self._is_closed:
-                            return _pop_and_rotate_lane(lanes, name)
+                            return _pop_request_round_robin(lanes, name)
                 if self._is_closed:
                     return None
                 self._changed.wait(min(paused.values()) - now if paused else None)
 
-    def _pause_lane(self, lane: str, seconds: float) -> None:
+    def _pause_lane_for_retry_after(self, lane: str, seconds: float) -> None:
         with self._changed:
             until = time.monotonic() + min(seconds, MAX_RETRY_AFTER_S)
             self._paused_until_s[lane] = max(until, self._paused_until_s.get(lane, 0))
@@ -212,27 +208,27 @@ class RequestPool:
     def _send_with_auth_retry(self, transport: Transport, request: WriteRequest) -> ServerAnswer:
         try:
             answer = self._send_once(transport, request)
-            if answer.code == HTTPStatus.UNAUTHORIZED and self._credentials.renew():
+            if answer.code == HTTPStatus.UNAUTHORIZED and self._credentials.discard_cached():
                 transport.close()  # a client certificate belongs to the connection
                 answer = self._send_once(transport, request)
         except NoAnswer as error:
-            return no_answer(f"the API server {describe_connection_error(error.cause)}")
+            return no_response_placeholder(f"the API server {describe_connection_error(error.cause)}")
         except NoRoute as error:
-            return no_answer(f"the API server {error}")
+            return no_response_placeholder(f"the API server {error}")
         except ClusterError as error:
-            return no_answer(str(error))
+            return no_response_placeholder(str(error))
         return answer
 
     def _send_once(self, transport: Transport, request: WriteRequest) -> ServerAnswer:
         kind = request.content_type or (STRATEGIC_PATCH if request.method == "PATCH" else JSON)
-        headers = [("Accept", JSON), ("Content-Type", kind), *self._credentials.headers()]
+        headers = [("Accept", JSON), ("Content-Type", kind), *self._credentials.auth_headers()]
         if self._is_closed or not self._leads():
-            return no_answer("this replica does not lead")
+            return no_response_placeholder("this replica does not lead")
         document = None if request.body is None else msgspec.json.encode(request.body)
         timeout_s = self._access.request_timeout_s or REQUEST_TIMEOUT_S
         response = transport.request(request.method, request.path, headers, document, patience_s=timeout_s)
         if seconds := retry_after_seconds(response):
-            self._pause_lane(request.lane, seconds)
+            self._pause_lane_for_retry_after(request.lane, seconds)
         body = read_body(response)
         try:
             return ServerAnswer(response.status, msgspec.json.decode(body, type=dict[str, Any]))
@@ -240,7 +236,7 @@ class RequestPool:
             return ServerAnswer(response.status, {"message": body[:200].decode(errors="replace")})
 
 
-def _pop_and_rotate_lane(lanes: OrderedDict[str, deque[_Queued]], name: str) -> _Queued:
+def _pop_request_round_robin(lanes: OrderedDict[str, deque[_Queued]], name: str) -> _Queued:
     """Take the first request of the lane `name`, and move that lane behind the other lanes."""
     lane = lanes.pop(name)
     queued = lane.popleft()

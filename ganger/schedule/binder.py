@@ -21,7 +21,7 @@ from ganger.domain.state.state import State
 from ganger.schedule.actuator import (
     TurnContext,
     below_minimum_message,
-    latest_decision_about,
+    latest_decision_event_for_pod,
     node_rejection_reason,
 )
 from ganger.schedule.api_requests import ServerAnswer
@@ -41,15 +41,15 @@ class Binder:
 
     def __init__(self, prepare: Prepare) -> None:
         self._prepare = prepare
-        self._barriers: list[_Barrier] = []
+        self._barriers: list[_GangBarrier] = []
 
-    def turn(self, turn_context: TurnContext) -> Sequence[Payload]:
+    def reconcile_once(self, turn_context: TurnContext) -> Sequence[Payload]:
         if turn_context.is_first:
             self.close()
         for barrier in self._barriers:
             barrier.drop_unassumed_members(turn_context.cluster.state)
         self._barriers = [barrier for barrier in self._barriers if barrier.members]
-        self._barriers += self._new_barriers(turn_context)
+        self._barriers += self._barriers_for_newly_assumed_pods(turn_context)
         return [
             failed
             for barrier in self._barriers
@@ -59,10 +59,10 @@ class Binder:
     def close(self) -> None:
         for barrier in self._barriers:
             for member in barrier.members:
-                member.requests.cancel()
+                member.requests.cancel_if_unsent()
         self._barriers = []
 
-    def _new_barriers(self, turn_context: TurnContext) -> list["_Barrier"]:
+    def _barriers_for_newly_assumed_pods(self, turn_context: TurnContext) -> list["_GangBarrier"]:
         """One barrier for each decision whose assumed Pods have no barrier yet."""
         state = turn_context.cluster.state
         known = {member.requests.key for barrier in self._barriers for member in barrier.members}
@@ -73,11 +73,13 @@ class Binder:
             return []
         seen = () if turn_context.is_first else turn_context.events
         positions = {each.payload.uid: each.position for each in seen if isinstance(each.payload, PodAssumed)}
-        return [_Barrier(turn_context, entity, pods, positions) for (entity, _), pods in decisions.items()]
+        return [
+            _GangBarrier(turn_context, entity, pods, positions) for (entity, _), pods in decisions.items()
+        ]
 
 
 class _MemberBinding:
-    """An assumed Pod. `position` is where its PodAssumed is; None if an earlier leader may have bound it."""
+    """The binding of one assumed Pod. `position` is its PodAssumed's; None if of an earlier leader."""
 
     def __init__(self, turn_context: TurnContext, pod: Pod, entity: str, position: int | None) -> None:
         self.requests = PodRequests(turn_context, pod, entity)
@@ -101,17 +103,16 @@ class _MemberBinding:
 
     @property
     def still_needs_binding(self) -> bool:
-        """Whether the Pod is neither bound nor being deleted, as far as the answers show."""
         return not (self.is_bound or self.requests.is_leaving)
 
     @property
-    def can_be_given_up(self) -> bool:
+    def has_no_binding_in_flight(self) -> bool:
         return not self.may_land and self.requests.in_flight_purpose != BIND
 
     def fail(self, reason: str) -> None:
         if self.failure is None:
             self.failure = reason
-            self.requests.cancel()
+            self.requests.cancel_if_unsent()
 
     def handle_response(self, now: int) -> None:
         if (taken := self.requests.pop_response(now)) is None:
@@ -127,26 +128,26 @@ class _MemberBinding:
             if self.still_needs_binding and sent in ("", self.requests.version):
                 self.fail(message)
         if not self.still_needs_binding:
-            self.requests.await_watch(now)
+            self.requests.pause_until_watch_update(now)
 
     def send_next_request(self, turn_context: TurnContext, *, is_dry: bool) -> None:
         requests = self.requests
         if not requests.may_send(turn_context.now):
             return
         if not self.still_needs_binding:
-            requests.get_pod(turn_context)
+            requests.send_get_pod(turn_context)
         elif self.failure is not None:
             if self.may_land:
                 self._invalidate_sent_bindings(turn_context, self.failure)
         elif self._conflict is not None or not (requests.version or is_dry):
-            requests.get_pod(turn_context)
+            requests.send_get_pod(turn_context)
         elif not (is_dry and self.has_passed):
             self._send_binding(turn_context, is_dry=is_dry)
 
     def _invalidate_sent_bindings(self, turn_context: TurnContext, message: str) -> None:
         """Change the Pod's resourceVersion, so that a binding request that is still in flight fails."""
         if not self.requests.version:
-            self.requests.get_pod(turn_context)
+            self.requests.send_get_pod(turn_context)
             return
         condition = {"type": "PodScheduled", "status": "False", "reason": SCHEDULER_ERROR, "message": message}
         self.requests.invalidate_in_flight(turn_context, _GIVE_UP, condition)
@@ -154,7 +155,7 @@ class _MemberBinding:
     def _send_binding(self, turn_context: TurnContext, *, is_dry: bool) -> None:
         requests = self.requests
         if self._position is None:
-            decided = latest_decision_about(
+            decided = latest_decision_event_for_pod(
                 turn_context.cluster, turn_context.cluster.state.pods[requests.key], PodAssumed
             )
             self._position = 0 if decided is None else decided.position
@@ -171,14 +172,14 @@ class _MemberBinding:
         if answer.code in (HTTPStatus.CONFLICT, HTTPStatus.NOT_FOUND):
             self._conflict = message, self._sent_version
             return
-        self.may_land |= not (is_dry or answer.is_refusal)
+        self.may_land |= not (is_dry or answer.is_permanent_refusal)
         if self.requests.is_final_refusal(CHECK if is_dry else BIND, answer):
             self.refusal = answer
             self.fail(message)
 
 
-class _Barrier:
-    """The Pods that one decision has assumed, for as long as they are assumed."""
+class _GangBarrier:
+    """The assumed Pods of one decision, which are bound only after all have passed a dry run."""
 
     def __init__(
         self, turn_context: TurnContext, entity: str, pods: Sequence[Pod], positions: dict[str, int]
@@ -204,7 +205,7 @@ class _Barrier:
                 continue
             elif pod.bound_to is None:
                 self._failure = self._failure or f"Pod {key} has lost its node before it was bound"
-            member.requests.cancel()
+            member.requests.cancel_if_unsent()
         self.members = left
 
     def advance_bindings(
@@ -220,7 +221,7 @@ class _Barrier:
                 member.fail(problem)
         # 2. Pass the barrier once all unbound members have passed their dry run. One failure fails all.
         if not self._is_passed:
-            self._check_barrier(state)
+            self._pass_or_fail_all_members(state)
         # 3. Send dry runs once all members have their claims, and real bindings after the barrier.
         if self._is_passed or self._failure or all(each.is_ready or each.is_bound for each in self.members):
             for member in self.members:
@@ -230,7 +231,6 @@ class _Barrier:
     def _member_failure_reason(
         self, turn_context: TurnContext, member: _MemberBinding, prepare: Prepare
     ) -> str | None:
-        """Return why `member` must not be bound, according to the State; None without such a reason."""
         state = turn_context.cluster.state
         pod = state.pods[member.requests.key]
         if pod.deletion is not None:
@@ -247,13 +247,13 @@ class _Barrier:
             return f"Pod {pod.key} has timed out waiting for {lacks}"
         # The node is checked only when a request for this member may be about to be sent.
         may_be_sent = member.requests.may_send(turn_context.now) or (
-            self._is_delayed and bool(turn_context.events) and member.requests.is_queued
+            self._is_delayed and bool(turn_context.events) and member.requests.has_unsent_request
         )
         is_due = may_be_sent and (self._is_passed or not member.has_passed)
         return node_rejection_reason(state, pod) if is_due else None
 
-    def _check_barrier(self, state: State) -> None:
-        """Pass the barrier, fail all members, or go on waiting."""
+    def _pass_or_fail_all_members(self, state: State) -> None:
+        """Pass the barrier once all dry runs have passed, fail all members, or go on waiting."""
         for member in self.members:
             if member.requests.is_leaving:
                 self._failure = self._failure or f"Pod {member.requests.key} is being deleted"
@@ -278,14 +278,14 @@ class _Barrier:
                 if pod.deletion_observed and not member.is_bound:
                     failed.append((member, pod))
             elif member.failure is not None and member.still_needs_binding:
-                if member.can_be_given_up:
+                if member.has_no_binding_in_flight:
                     failed.append((member, pod))
                 elif not self._is_passed:
                     return
         for member, pod in failed:
             message = member.failure or f"Pod {pod.key} is being deleted"
             yield BindingFailed(group=pod.group, message=message, node=member.node, pod=pod.key, uid=pod.uid)
-            member.requests.cancel()
+            member.requests.cancel_if_unsent()
         for member, pod in failed if state.policy is not None else ():
             if member.refusal is not None:
                 yield node_refused_event(pod, member.node, member.refusal)

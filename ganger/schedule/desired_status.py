@@ -19,9 +19,9 @@ from ganger.domain.state.objects import (
 from ganger.domain.state.queue import Entity, Lane
 from ganger.domain.state.state import State
 from ganger.domain.workloads.trimming.verdicts import GATED
-from ganger.schedule.api_requests import pod_path
-from ganger.schedule.disruptions import is_disrupted, is_own_preemption
-from ganger.schedule.status_patches import changed_conditions, condition_in
+from ganger.schedule.api_requests import pod_api_path
+from ganger.schedule.disruptions import has_disruption_target, is_own_preemption
+from ganger.schedule.status_patches import changed_conditions, find_condition
 
 
 class DesiredPodStatus(NamedTuple):
@@ -33,8 +33,8 @@ class DesiredPodStatus(NamedTuple):
     nominated: str | None
 
     @property
-    def paths(self) -> tuple[str]:
-        return (pod_path(self.key),)
+    def api_paths(self) -> tuple[str]:
+        return (pod_api_path(self.key),)
 
     def status_patch(self, found: Mapping[str, Any]) -> dict[str, Any]:
         if found["spec"].get("nodeName"):  # it is bound, but the watch has not shown that yet
@@ -65,7 +65,7 @@ def desired_pod_status(
     elif condition is None or condition.reason == GATED:
         return None if pod.nominated is None else DesiredPodStatus(pod.key, pod.uid, None, pod.nominated)
     elif condition.reason == UNSCHEDULABLE and (
-        more := f"{_describe_topology_labels(state, pod)} {reserved}".strip()
+        more := f"{_describe_gang_topology_labels(state, pod)} {reserved}".strip()
     ):
         condition = replace(condition, message=f"{condition.message.removesuffix('.')}. {more}")
     if short:
@@ -75,7 +75,7 @@ def desired_pod_status(
     return DesiredPodStatus(pod.key, pod.uid, condition, pod.nominated)
 
 
-def _describe_topology_labels(state: State, pod: Pod) -> str:
+def _describe_gang_topology_labels(state: State, pod: Pod) -> str:
     """Sentences that name the labels of the gang's topology constraints, which Kubernetes' texts omit."""
     groups = () if pod.group is None else state.chain_to_root(pod.group).groups
     keys = list(dict.fromkeys(each.topology_key for each in groups if each.topology_key))
@@ -118,7 +118,7 @@ def _gated_message(state: State, entity: Entity) -> str:
 
 
 class DesiredGroupStatus(NamedTuple):
-    """`scheduled` is the condition PodGroupInitiallyScheduled or CompositePodGroupInitiallyScheduled."""
+    """The conditions to write on a group. `scheduled` is its `…InitiallyScheduled` condition."""
 
     kind: str
     key: str
@@ -127,7 +127,7 @@ class DesiredGroupStatus(NamedTuple):
     disruption: StatusCondition | None
 
     @property
-    def paths(self) -> list[str]:
+    def api_paths(self) -> list[str]:
         kind, (namespace, _, name) = kind_named(self.kind), self.key.partition("/")
         return [
             f"/apis/{kind.group}/{version}/namespaces/{namespace}/{kind.plural}/{name}"
@@ -136,9 +136,9 @@ class DesiredGroupStatus(NamedTuple):
 
     def status_patch(self, found: Mapping[str, Any]) -> dict[str, Any]:
         wanted, scheduled = {}, f"{self.kind}InitiallyScheduled"
-        if self.scheduled is not None and condition_in(found, scheduled).get("status") != "True":
+        if self.scheduled is not None and find_condition(found, scheduled).get("status") != "True":
             wanted[scheduled] = self.scheduled  # once it is True, it stays so
-        if self.disruption is not None and not is_disrupted(found):
+        if self.disruption is not None and not has_disruption_target(found):
             wanted[DISRUPTION_TARGET] = self.disruption
         conditions = changed_conditions(found, wanted)
         return {"conditions": conditions} if conditions else {}

@@ -9,7 +9,7 @@ from typing import Any
 
 from ganger.domain.kube.messages import PREEMPTED
 from ganger.domain.state.objects import DISRUPTION_TARGET, Pod
-from ganger.schedule.status_patches import condition_in
+from ganger.schedule.status_patches import find_condition
 
 
 def awaits_eviction(pod: Pod) -> bool:
@@ -22,13 +22,13 @@ def is_own_preemption(reason: str, message: str, schedulers: Sequence[str]) -> b
     return reason == PREEMPTED and message.partition(": ")[0] in schedulers
 
 
-def is_disrupted(manifest: Mapping[str, Any]) -> bool:
-    """Whether `manifest` has a true DisruptionTarget."""
-    return condition_in(manifest, DISRUPTION_TARGET).get("status") == "True"
+def has_disruption_target(manifest: Mapping[str, Any]) -> bool:
+    """Whether `manifest` has the condition DisruptionTarget with the status True."""
+    return find_condition(manifest, DISRUPTION_TARGET).get("status") == "True"
 
 
 def is_disrupted_by_others(manifest: Mapping[str, Any], schedulers: Sequence[str]) -> bool:
-    condition = condition_in(manifest, DISRUPTION_TARGET)
-    return is_disrupted(manifest) and not is_own_preemption(
+    condition = find_condition(manifest, DISRUPTION_TARGET)
+    return has_disruption_target(manifest) and not is_own_preemption(
         condition.get("reason", ""), condition.get("message", ""), schedulers
     )

@@ -20,9 +20,9 @@ from ganger.domain.log.events import Deletion, Payload, PodEvicted, PodNominated
 from ganger.domain.state.objects import DISRUPTION_TARGET, Pod
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
-from ganger.schedule.actuator import TurnContext, latest_decision_about
+from ganger.schedule.actuator import TurnContext, latest_decision_event_for_pod
 from ganger.schedule.api_requests import ServerAnswer
-from ganger.schedule.disruptions import awaits_eviction, is_disrupted, is_disrupted_by_others
+from ganger.schedule.disruptions import awaits_eviction, has_disruption_target, is_disrupted_by_others
 from ganger.schedule.pod_requests import CHECK, PodRequests, node_refused_event
 
 _MARK, _DELETE, _SPARE = "mark the victim", "delete the victim", "spare the victim"
@@ -45,7 +45,7 @@ class Evictor:
         self._dry_runs: dict[tuple[str, str | None], _BindingDryRun] = {}
         """By uid and nominated node."""
 
-    def turn(self, turn_context: TurnContext) -> Sequence[Payload]:
+    def reconcile_once(self, turn_context: TurnContext) -> Sequence[Payload]:
         if turn_context.is_first:
             self.close()
         state = turn_context.cluster.state
@@ -53,14 +53,14 @@ class Evictor:
         disrupted = map(state.pods.__getitem__, state.evicted)
         pods = {(pod.uid, pod.deletion): pod for pod in disrupted if awaits_eviction(pod)}
         for name in [name for name in self._victims if name not in pods]:
-            self._victims.pop(name).requests.cancel()
+            self._victims.pop(name).requests.cancel_if_unsent()
         if not pods:
             self.close()
             return list(_clear_gated_nominations(state))
         self._victims |= {
             name: _Eviction(turn_context, pod) for name, pod in pods.items() if name not in self._victims
         }
-        can_bind = self._dry_run_preemptors(turn_context)
+        can_bind = self._dry_run_preemptor_bindings(turn_context)
         refused = {each.entity for each in self._dry_runs.values() if each.refusal is not None}
         can_bind = {name: passed for name, passed in can_bind.items() if name not in refused}
         facts: list[Payload] = []
@@ -87,10 +87,10 @@ class Evictor:
 
     def close(self) -> None:
         for victim in self._victims.values():
-            victim.requests.cancel()
+            victim.requests.cancel_if_unsent()
         self._victims, self._dry_runs = {}, {}
 
-    def _dry_run_preemptors(self, turn_context: TurnContext) -> dict[str, bool]:
+    def _dry_run_preemptor_bindings(self, turn_context: TurnContext) -> dict[str, bool]:
         """For each preemptor that still waits: whether all its nominated Pods have passed their dry run."""
         state = turn_context.cluster.state
         preemptors = {victim.preemptor for victim in self._victims.values()}
@@ -101,7 +101,7 @@ class Evictor:
             is_tried = pod.deletion is None and state.lane_of(pod, turn_context.now) not in _UNTRIED_LANES
             if entity in preemptors and is_tried:
                 dry_run = self._dry_runs[name] = before.get(name) or _BindingDryRun(turn_context, pod, entity)
-                can_bind[entity] = dry_run.poll_until_passed(turn_context) and can_bind.get(entity, True)
+                can_bind[entity] = dry_run.poll_has_passed(turn_context) and can_bind.get(entity, True)
         return can_bind
 
 
@@ -125,7 +125,7 @@ class _BindingDryRun:
         self._has_passed = False
         self.refusal: ServerAnswer | None = None
 
-    def poll_until_passed(self, turn_context: TurnContext) -> bool:
+    def poll_has_passed(self, turn_context: TurnContext) -> bool:
         if (answered := self._requests.pop_response(turn_context.now)) is not None:
             answer = answered[1]
             self._has_passed = answer.ok
@@ -142,7 +142,7 @@ class _Eviction:
     """The eviction of one Pod: it is read, marked with DisruptionTarget, and then deleted or spared."""
 
     def __init__(self, turn_context: TurnContext, pod: Pod) -> None:
-        decided = latest_decision_about(turn_context.cluster, pod, PodEvicted)
+        decided = latest_decision_event_for_pod(turn_context.cluster, pod, PodEvicted)
         evicted = None if decided is None else decided.payload
         self.preemptor, self._message = (
             (evicted.preemptor, evicted.message) if isinstance(evicted, PodEvicted) else ("", "")
@@ -162,29 +162,29 @@ class _Eviction:
         if (answered := requests.pop_response(turn_context.now)) is not None:
             purpose, answer = answered
             if answer.ok:
-                self._is_marked = is_disrupted(answer.body)
+                self._is_marked = has_disruption_target(answer.body)
                 self._is_marked_by_others = is_disrupted_by_others(
                     answer.body, turn_context.cluster.state.schedules
                 )
             requests.is_leaving |= answer.ok and purpose == _DELETE
             if requests.is_leaving:
-                requests.await_watch(turn_context.now)
+                requests.pause_until_watch_update(turn_context.now)
             elif answer.ok and purpose == _SPARE:
                 return True
         # If the eviction is called off before any write, the Pod is spared at once. Otherwise a patch must
         # first make the earlier requests fail.
         if not is_needed and (requests.in_flight_purpose in (_MARK, _DELETE) or not self._may_have_written):
-            requests.cancel()
+            requests.cancel_if_unsent()
         if not (is_needed or self._may_have_written):
             return True
         if requests.may_send(turn_context.now):
             if not requests.version:
-                requests.get_pod(turn_context)
+                requests.send_get_pod(turn_context)
             elif can_bind is not False:
-                self._mark_delete_or_spare(turn_context, is_needed=is_needed)
+                self._send_next_eviction_write(turn_context, is_needed=is_needed)
         return False
 
-    def _mark_delete_or_spare(self, turn_context: TurnContext, *, is_needed: bool) -> None:
+    def _send_next_eviction_write(self, turn_context: TurnContext, *, is_needed: bool) -> None:
         requests, self._may_have_written = self.requests, True
         if not is_needed:
             kind = _OWN_CONDITION if self._is_marked_by_others else DISRUPTION_TARGET
@@ -195,4 +195,4 @@ class _Eviction:
             requests.send(turn_context, _DELETE, "DELETE", body=options)
         else:
             condition = {"type": DISRUPTION_TARGET, "status": "True", "reason": PREEMPTED}
-            requests.set_condition(turn_context, _MARK, {**condition, "message": self._message})
+            requests.send_condition_patch(turn_context, _MARK, {**condition, "message": self._message})

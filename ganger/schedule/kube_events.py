@@ -16,11 +16,11 @@ from ganger.domain.describing.kube_events import PREEMPTED, RELEASED, EventType,
 from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.state.objects import Pod
 from ganger.schedule.api_requests import MERGE_PATCH, RequestSender, ServerAnswer, WriteRequest
-from ganger.schedule.status_patches import backoff_after
+from ganger.schedule.status_patches import backoff_us_after_failures
 
 REQUEST_INTERVAL_US: Final = SECOND // 50
 BURST: Final = 100
-"""With EVERY_US, the rate of kube-scheduler's own client."""
+"""With `REQUEST_INTERVAL_US`, the rate of kube-scheduler's own client."""
 SERIES_INTERVAL_US: Final = 60 * SECOND
 """The second occurrence is written at once. After that, the count is written at most once in this time."""
 MAX_SERIES: Final = 20_000
@@ -68,7 +68,7 @@ class EventWriter:
         self._named_us = 0
         self._problem: int | None = None
 
-    def add(self, pod: Pod, what: EventType, note: str, now: int, *, by: str = "") -> None:
+    def queue_event(self, pod: Pod, what: EventType, note: str, now: int, *, by: str = "") -> None:
         """Queue an Event about `pod`. It is reported `by` the Pod's scheduler, unless another is given."""
         key, note = (pod.uid, what.reason), truncate_note(note)
         series = self._series.pop(key, None)
@@ -101,8 +101,8 @@ class EventWriter:
         for series, (future, count) in list(self._in_flight.items()):
             if future.done():
                 del self._in_flight[series]
-                self._on_response(series, count, future.result(), now)
-        # A token bucket: each request costs EVERY_US of time, and at most BURST requests are saved up.
+                self._record_result_or_retry(series, count, future.result(), now)
+        # A token bucket: each request costs one interval, and at most BURST requests are saved up.
         self._spent_until_us = max(self._spent_until_us, now - BURST * REQUEST_INTERVAL_US)
         allowed = min(
             MAX_IN_FLIGHT - len(self._in_flight), (now - self._spent_until_us) // REQUEST_INTERVAL_US
@@ -118,7 +118,9 @@ class EventWriter:
             self._in_flight[series] = requests.send(series.build_request()), series.count
             self._spent_until_us += REQUEST_INTERVAL_US
 
-    def _on_response(self, series: _EventSeries, count: int, answer: ServerAnswer, now: int) -> None:
+    def _record_result_or_retry(
+        self, series: _EventSeries, count: int, answer: ServerAnswer, now: int
+    ) -> None:
         if answer.ok:
             series.told, series.failures, self._problem = count, 0, None
             series.due_us = now + SERIES_INTERVAL_US if count > 1 else now
@@ -126,8 +128,8 @@ class EventWriter:
             series.told = 1
         elif answer.code == HTTPStatus.NOT_FOUND and series.told:  # the server retains Events for an hour
             series.told = 0
-        elif _is_transient(answer) and series.failures + 1 < MAX_TRIES:
-            series.due_us = now + backoff_after(series.failures)
+        elif _is_transient_failure(answer) and series.failures + 1 < MAX_TRIES:
+            series.due_us = now + backoff_us_after_failures(series.failures)
             series.failures += 1
         else:
             self.dropped += 1
@@ -155,5 +157,5 @@ class EventWriter:
         }
 
 
-def _is_transient(answer: ServerAnswer) -> bool:
+def _is_transient_failure(answer: ServerAnswer) -> bool:
     return answer.code in (0, HTTPStatus.TOO_MANY_REQUESTS) or answer.code >= HTTPStatus.INTERNAL_SERVER_ERROR

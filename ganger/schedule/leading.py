@@ -66,9 +66,9 @@ class Leadership:
 
     def is_leading(self) -> bool:
         """Whether the store has lately confirmed the lease, and has not failed since. For any thread."""
-        return self.obstacle() is None
+        return self.lease_obstacle() is None
 
-    def obstacle(self) -> Obstacle | None:
+    def lease_obstacle(self) -> Obstacle | None:
         """Return why the lease must not be relied on, if so. For any thread."""
         if self._lost is not None or self._ended.is_set():
             return _ENDED
@@ -123,7 +123,11 @@ class LeaderCandidate:
             (None, None, None) if standing is None else (standing.holder, standing.beat, standing.epoch)
         )
         try:
-            if holder is not None and holder != self._name and not self._peers.has_gone(holder, beat):
+            if (
+                holder is not None
+                and holder != self._name
+                and not self._peers.has_process_ended(holder, beat)
+            ):
                 raise LeaseHeld(self._stream, holder=holder)
             if not is_fit:
                 return None

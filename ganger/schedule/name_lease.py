@@ -41,7 +41,7 @@ log = logging.getLogger("ganger.recorder")
 
 
 class NameTaken(GangerError):
-    """A scheduler with another store has the same name."""
+    """The error raised if a scheduler with another store has the same name."""
 
 
 class NameLease:
@@ -72,8 +72,7 @@ class NameLease:
         self._failure: Obstacle | None = None
         """The reason why this replica has not got the Lease since it was last written."""
 
-    def obstacle(self) -> Obstacle | None:
-        """Return why this replica may not act under its name; None if it may."""
+    def obstacle_to_acting(self) -> Obstacle | None:
         if self._is_unknown or (self._version is not None and self._steady() < self._trusted_until_s):
             return None
         return self._failure or self._unanswered
@@ -89,7 +88,7 @@ class NameLease:
             else:
                 holder = self._lead.lease.holder
                 self._send_request(
-                    self._set_holder_request(self._version, holder, policy_annotation(config, holder))
+                    self._build_set_holder_request(self._version, holder, policy_annotation(config, holder))
                 )
 
     def release(self) -> None:
@@ -99,7 +98,9 @@ class NameLease:
                 answer = self._asked[1].result(_RELEASE_TIMEOUT_S)
                 self._version = answer.resource_version if answer.ok else self._version
             if self._version is not None:
-                self._requests.send(self._set_holder_request(self._version, "")).result(_RELEASE_TIMEOUT_S)
+                self._requests.send(self._build_set_holder_request(self._version, "")).result(
+                    _RELEASE_TIMEOUT_S
+                )
 
     def _send_request(self, request: WriteRequest) -> None:
         self._asked_s = self._steady()
@@ -120,11 +121,14 @@ class NameLease:
             )
             self._trusted_until_s = self._asked_s + RENEW_DEADLINE_S
         elif answer.code == HTTPStatus.NOT_FOUND and method == "GET":
-            self._send_request(self._set_holder_request(None, self._lead.lease.holder))
+            self._send_request(self._build_set_holder_request(None, self._lead.lease.holder))
         elif answer.code == HTTPStatus.CONFLICT or (answer.code == HTTPStatus.NOT_FOUND and self._version):
             # Another write came first, so the Lease is read again. A webhook may give this answer for ever.
             self._due_s = self._steady() + (LEASE_POLL_S if self._version is None else 0)
-            self._version, self._failure = None, _lease_obstacle(self._name, answer)._replace(is_usual=True)
+            self._version, self._failure = (
+                None,
+                _lease_failure_obstacle(self._name, answer)._replace(is_usual=True),
+            )
         elif answer.code in _NO_LEASES_CODES:
             if not self._is_unknown:
                 log.warning(
@@ -132,18 +136,20 @@ class NameLease:
                 )
             self._version, self._is_unknown = None, True
         else:
-            self._failure = _lease_obstacle(self._name, answer)
-            if answer.is_refusal:
+            self._failure = _lease_failure_obstacle(self._name, answer)
+            if answer.is_permanent_refusal:
                 self._due_s, self._is_unknown = self._steady() + HEARTBEAT_INTERVAL_S, False
 
     def _acquire_or_wait(self, lease: ServerAnswer) -> None:
         """Take the Lease if it is free or abandoned, or wait. Raises NameTaken if its holder renews it."""
-        spec, own = lease.body.get("spec") or {}, self._lead.lease.holder
+        spec, own_identity = lease.body.get("spec") or {}, self._lead.lease.holder
         holder, given = spec.get("holderIdentity"), spec.get("leaseDurationSeconds")
         lasts_s = given if type(given) is int and given > 0 else TTL_S
         beat = parse_resource_version(lease.resource_version or "")
-        if holder in (None, "", own, self._lead.after) or self._peers.has_gone(holder, beat, lasts_s):
-            self._send_request(self._set_holder_request(lease.resource_version, own))
+        if holder in (None, "", own_identity, self._lead.after) or self._peers.has_process_ended(
+            holder, beat, lasts_s
+        ):
+            self._send_request(self._build_set_holder_request(lease.resource_version, own_identity))
         elif (
             self._other is None
             or self._other[0] != holder
@@ -164,7 +170,7 @@ class NameLease:
                 f"kube-system/{self._name}): use its --store and --cluster, or choose another --name"
             )
 
-    def _set_holder_request(
+    def _build_set_holder_request(
         self, version: str | None, holder: str, policy: str | None = None
     ) -> WriteRequest:
         """The request that sets `holder`, if the Lease still has `version`, or does not exist (None).
@@ -174,22 +180,21 @@ class NameLease:
         the policy that the last holder has published.
         """
         if version is None:
-            return _apply_lease_request(self._name, holder)
+            return _build_lease_apply_request(self._name, holder)
         metadata = {"resourceVersion": version, "annotations": {POLICY: policy}}
         return WriteRequest("PATCH", self._path, {"metadata": metadata, "spec": _lease_spec(holder)})
 
 
-def lease_probe(name: str, holder: str) -> Probe:
-    """A dry run in which `holder` takes the Lease of the scheduler `name`."""
+def lease_dry_run_probe(name: str, holder: str) -> Probe:
     name = _OTHER_LEASES.get(name, name)
 
-    def obstacle(answer: ServerAnswer) -> Obstacle | None:
-        return None if answer.ok or answer.code in _NO_LEASES_CODES else _lease_obstacle(name, answer)
+    def obstacle_from_answer(answer: ServerAnswer) -> Obstacle | None:
+        return None if answer.ok or answer.code in _NO_LEASES_CODES else _lease_failure_obstacle(name, answer)
 
-    return Probe(_apply_lease_request(name, holder, "&force=true&dryRun=All"), obstacle)
+    return Probe(_build_lease_apply_request(name, holder, "&force=true&dryRun=All"), obstacle_from_answer)
 
 
-def _apply_lease_request(name: str, holder: str, options: str = "") -> WriteRequest:
+def _build_lease_apply_request(name: str, holder: str, options: str = "") -> WriteRequest:
     lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": name}}
     path = f"{LEASES}/{name}?fieldManager={uuid.uuid4().hex}{options}"
     return WriteRequest("PATCH", path, {**lease, "spec": _lease_spec(holder)}, _APPLY)
@@ -200,5 +205,5 @@ def _lease_spec(holder: str) -> dict[str, object]:
     return {"holderIdentity": holder, "leaseDurationSeconds": int(TTL_S), "renewTime": now}
 
 
-def _lease_obstacle(name: str, answer: ServerAnswer) -> Obstacle:
+def _lease_failure_obstacle(name: str, answer: ServerAnswer) -> Obstacle:
     return Obstacle("name", f"the Lease kube-system/{name} cannot be taken or renewed: {answer.message}")

@@ -37,14 +37,14 @@ class NodesLeftOut(NamedTuple):
     avoided: bool
 
 
-def find_nodes_left_out(state: State, entity: Entity, now: int) -> NodesLeftOut:
+def has_reserved_or_avoided_nodes(state: State, entity: Entity, now: int) -> NodesLeftOut:
     may_avoid = entity.gate is None and state.gpu.setbacks.has_refusing_nodes
     avoids = may_avoid and bool(avoided_nodes(state, entity, state.pending_pods_of(entity), now))
     return NodesLeftOut(is_blocked_by_reservation(state, entity, now), avoids)
 
 
 class _Bucket(NamedTuple):
-    """Entities that had the answer `left_out`, and will all get the same answer later."""
+    """The key of waiting entities that are alike in whether nodes are reserved or avoided for them."""
 
     left_out: NodesLeftOut
     priority: int
@@ -55,8 +55,6 @@ class _Bucket(NamedTuple):
 
 
 class OutdatedStatuses:
-    """Tracks which entities in the queue of one cluster need a new status."""
-
     def __init__(self) -> None:
         self._queue: Queue | None = None
         self._version = 0
@@ -78,10 +76,10 @@ class OutdatedStatuses:
         """Let all entities count as outdated, over the next turns."""
         self._unchecked = dict.fromkeys(self._seen, True)
 
-    def cached_nodes_left_out(self, name: str) -> NodesLeftOut:
+    def cached_reserved_or_avoided(self, name: str) -> NodesLeftOut:
         return self._seen[name][1].left_out
 
-    def find_outdated(self, state: State, now: int) -> tuple[list[Entity], list[str]]:
+    def find_outdated_and_gone(self, state: State, now: int) -> tuple[list[Entity], list[str]]:
         """The entities that are outdated since the last call, and the names of those that left the queue."""
         queue, entities = state.queue, state.queue.entities
         changed = list(queue.names_changed_since(self._version))[::-1] if queue is self._queue else entities
@@ -97,7 +95,7 @@ class OutdatedStatuses:
         for name in gone:
             self._unindex_entity(name)
         if self._needs_review and now >= self._next_review_us:
-            self._review_buckets(state, now)
+            self._recheck_one_entity_per_bucket(state, now)
         return outdated, gone
 
     def _track_reservations(self, state: State, now: int) -> list[str]:
@@ -110,23 +108,24 @@ class OutdatedStatuses:
             return []
         self._surroundings, self._needs_review = surroundings, True
         if not setbacks.refusals.keys() <= self._refused_jobs:  # no index has the single Pods of a job
-            self._check_later(self._seen)
+            self._queue_for_recheck(self._seen)
         self._refused_jobs = set(setbacks.refusals)
         before, self._named = self._named, {name for entities, _, _ in reserved for name in entities}
         return sorted(before ^ self._named)
 
-    def _review_buckets(self, state: State, now: int) -> None:
+    def _recheck_one_entity_per_bucket(self, state: State, now: int) -> None:
         differing = [
             kind
             for kind, names in self._kinds.items()
-            if find_nodes_left_out(state, state.queue.entities[next(reversed(names))], now) != kind.left_out
+            if has_reserved_or_avoided_nodes(state, state.queue.entities[next(reversed(names))], now)
+            != kind.left_out
         ]
         for kind in filter(self._suspects.__contains__, differing):
-            self._check_later(self._kinds[kind])
+            self._queue_for_recheck(self._kinds[kind])
         self._suspects = set(differing)
         self._needs_review, self._next_review_us = bool(differing), now + REVIEW_INTERVAL_US
 
-    def _check_later(self, names: Iterable[str]) -> None:
+    def _queue_for_recheck(self, names: Iterable[str]) -> None:
         for name in names:
             self._unchecked.setdefault(name, False)
 
@@ -135,7 +134,7 @@ class OutdatedStatuses:
         name, refused = entity.name, self._refused_jobs
         is_apart = name in self._named or (bool(refused) and job_subject_of_entity(state, entity) in refused)
         kind = _Bucket(
-            find_nodes_left_out(state, entity, now),
+            has_reserved_or_avoided_nodes(state, entity, now),
             entity.priority,
             entity.namespace,
             frozenset(pod.spec.shape for pod in state.pending_pods_of(entity)),

@@ -15,14 +15,14 @@ from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import BINDING_REFUSED, NodeRefused
 from ganger.domain.state.objects import Pod
 from ganger.schedule.actuator import TurnContext
-from ganger.schedule.api_requests import ServerAnswer, WriteRequest, pod_path
+from ganger.schedule.api_requests import ServerAnswer, WriteRequest, pod_api_path
 
 INITIAL_BACKOFF_US: Final = SECOND // 10
 MAX_BACKOFF_US: Final = 10 * SECOND
 WATCH_TIMEOUT_US: Final = 30 * SECOND
 """If the watch does not show within this time what the server has answered, the Pod is read again."""
 MAX_SERVER_ERRORS: Final = 3
-"""This many 500s count as a refusal, if they span ERRORS_LAST_US. An unreachable webhook causes them."""
+"""This many 500s count as a refusal, if they span `ERROR_SPAN_US`. An unreachable webhook causes them."""
 CHECK: Final = "check the binding of"
 BIND: Final = "bind"
 ERROR_SPAN_US: Final = {CHECK: 5 * SECOND, BIND: 60 * SECOND}
@@ -61,8 +61,7 @@ class PodRequests:
         return None if self._asked is None else self._asked[0]
 
     @property
-    def is_queued(self) -> bool:
-        """Whether the open request still waits to be sent."""
+    def has_unsent_request(self) -> bool:
         return self._asked is not None and not (self._asked[1].running() or self._asked[1].done())
 
     def may_send(self, now: int) -> bool:
@@ -80,10 +79,10 @@ class PodRequests:
 
         `pop_response` returns `purpose` with it.
         """
-        request = WriteRequest(method, pod_path(self.key) + below, body, urgent=True, lane=self._lane)
+        request = WriteRequest(method, pod_api_path(self.key) + below, body, urgent=True, lane=self._lane)
         self._asked = purpose, turn_context.requests.send(request)
 
-    def get_pod(self, turn_context: TurnContext) -> None:
+    def send_get_pod(self, turn_context: TurnContext) -> None:
         self.send(turn_context, "read", "GET")
 
     def send_binding(
@@ -101,7 +100,9 @@ class PodRequests:
         purpose, below = (CHECK, "/binding?dryRun=All") if is_dry else (BIND, "/binding")
         self.send(turn_context, purpose, "POST", below, binding)
 
-    def set_condition(self, turn_context: TurnContext, purpose: str, condition: Mapping[str, str]) -> None:
+    def send_condition_patch(
+        self, turn_context: TurnContext, purpose: str, condition: Mapping[str, str]
+    ) -> None:
         metadata = {"uid": self.uid, "resourceVersion": self.version}
         dated = {**condition, "lastTransitionTime": rfc3339(turn_context.now)}
         self.send(
@@ -119,7 +120,7 @@ class PodRequests:
         # A patch that changes nothing preserves the resourceVersion. The Pod cannot have this message
         # already.
         message = f"{condition['message']} (at resourceVersion {self.version})"
-        self.set_condition(turn_context, purpose, {**condition, "message": message})
+        self.send_condition_patch(turn_context, purpose, {**condition, "message": message})
 
     def pop_response(self, now: int) -> tuple[str, ServerAnswer] | None:
         """The purpose and the answer of the last request, returned once. A failure starts a backoff."""
@@ -143,14 +144,13 @@ class PodRequests:
         """Whether it is no use to repeat the dry run or the binding that got `answer`."""
         times = self._server_errors
         has_lasted = len(times) >= MAX_SERVER_ERRORS and times[-1] - times[0] >= ERROR_SPAN_US[purpose]
-        return answer.is_refusal or has_lasted
+        return answer.is_permanent_refusal or has_lasted
 
-    def await_watch(self, now: int) -> None:
-        """Send nothing for WATCH_PATIENCE_US, so that the watch can show the result."""
+    def pause_until_watch_update(self, now: int) -> None:
+        """Send nothing for `WATCH_TIMEOUT_US`, so that the watch can show the result."""
         self.version, self._not_before = "", now + WATCH_TIMEOUT_US
 
-    def cancel(self) -> None:
-        """Cancel the open request, if it has not been sent yet."""
+    def cancel_if_unsent(self) -> None:
         if self._asked is not None and self._asked[1].cancel():
             self._asked = None
 

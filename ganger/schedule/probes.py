@@ -11,7 +11,7 @@ import msgspec
 from ganger.domain.workloads.needed_kinds import SCHEDULING_KINDS_BY_NAME
 from ganger.record.obstacles import Obstacle, ObstacleReason
 from ganger.record.reflectors import discover_collections
-from ganger.schedule.api_requests import ServerAnswer, WriteRequest, pod_path
+from ganger.schedule.api_requests import ServerAnswer, WriteRequest, pod_api_path
 from ganger.schedule.scheduler_metrics import SchedulerMetrics
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import RequestRefused
@@ -60,7 +60,7 @@ def check_rbac_permissions(client: ApiClient) -> None:
     ]
     reads = [NeededRight(verb, kind.plural, kind.group) for kind in kinds for verb in ("list", "watch")]
     try:
-        missing = [right for right in (*_WRITE_RIGHTS, *reads) if not _is_allowed(client, right)]
+        missing = [right for right in (*_WRITE_RIGHTS, *reads) if not _has_rbac_permission(client, right)]
     except RequestRefused as error:
         log.warning("cannot tell whether a right is missing: %s", error)
         return
@@ -72,14 +72,14 @@ def check_rbac_permissions(client: ApiClient) -> None:
         )
 
 
-def _is_allowed(client: ApiClient, right: NeededRight) -> bool:
-    return client.post_review(
+def _has_rbac_permission(client: ApiClient, right: NeededRight) -> bool:
+    return client.post_auth_review(
         ACCESS_REVIEWS_PATH, msgspec.json.encode(build_access_review(right)), _OwnReview
     ).status.allowed
 
 
 def build_access_review(right: NeededRight) -> dict[str, object]:
-    """The SelfSubjectAccessReview that asks whether its sender has `right`."""
+    """Build the SelfSubjectAccessReview for `right`."""
     resource, _, part = right.resource.partition("/")
     asked = {"verb": right.verb, "group": right.group, "resource": resource, "subresource": part}
     return {
@@ -90,7 +90,7 @@ def build_access_review(right: NeededRight) -> dict[str, object]:
 
 
 class Probe(NamedTuple):
-    """A request, and `obstacle`, which reads its answer. Unless `is_certain`, real requests may pass."""
+    """A test request, and a function that reads its answer. Unless `is_certain`, real ones may pass."""
 
     request: WriteRequest
     obstacle: Callable[[ServerAnswer], Obstacle | None]
@@ -114,13 +114,13 @@ def _access_review_obstacle(
     return None  # a server that fails reviews may still take bindings
 
 
-def binding_probe(figures: SchedulerMetrics) -> Probe:
+def binding_dry_run_probe(figures: SchedulerMetrics) -> Probe:
     """A dry run for a Pod that does not exist. Admission comes before the Pod is looked up.
 
     A policy may refuse this Pod alone. So the probe runs only while `figures.doubts_bindings` is set.
     """
 
-    def obstacle(answer: ServerAnswer) -> Obstacle | None:
+    def obstacle_from_answer(answer: ServerAnswer) -> Obstacle | None:
         if answer.ok or answer.code in (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT):
             figures.doubts_bindings = False
             return None
@@ -128,8 +128,8 @@ def binding_probe(figures: SchedulerMetrics) -> Probe:
 
     named = {"name": "ganger-trial"}
     binding = {"apiVersion": "v1", "kind": "Binding", "metadata": named, "target": {"kind": "Node", **named}}
-    path = pod_path("kube-system/ganger-trial") + "/binding?dryRun=All"
-    return Probe(WriteRequest("POST", path, binding), obstacle, is_certain=False)
+    path = pod_api_path("kube-system/ganger-trial") + "/binding?dryRun=All"
+    return Probe(WriteRequest("POST", path, binding), obstacle_from_answer, is_certain=False)
 
 
 BIND_RIGHT_PROBE: Final = _permission_probe("binding", NeededRight("create", "pods/binding"))

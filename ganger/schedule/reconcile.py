@@ -72,7 +72,7 @@ class BatchReconciler:
             yield fact
 
     def _kubelet_rejection_events(self, seen: ev.ObjectObserved) -> Iterator[ev.NodeRefused]:
-        """The fact for a Pod of ganger that its kubelet has just rejected, if the policy uses that."""
+        """Yield NodeRefused for a Pod of ganger that its kubelet has just rejected, under a policy."""
         pod, status = self._state.pods.get(seen.key), msgspec.json.decode(seen.object)["status"]
         if self._state.policy is None or pod is None or pod.uid != seen.uid or not self._is_our_pod(pod.key):
             return
@@ -86,7 +86,7 @@ class BatchReconciler:
         return key in self._state.assumed and key not in self._bound_or_deleted
 
     def _binding_outcome_events(self, key: str, node: str) -> Iterator[ev.Payload]:
-        """The facts for the assumed Pod `key`, which the API server shows as bound to `node`."""
+        """Yield the events that complete or fail the binding of the assumed Pod `key`, seen on `node`."""
         pod = self._state.pods[key]
         self._bound_or_deleted.add(key)
         if node == pod.node:
@@ -145,7 +145,7 @@ class ResourceVersions:
         """The resourceVersion; empty if the object is gone, unseen in this term, or of no built-in kind."""
         return self._versions.get(kind, {}).get(key, "")
 
-    def on_arrivals(self, arrivals: Sequence[Arrival]) -> None:
+    def update_from_watch(self, arrivals: Sequence[Arrival]) -> None:
         """Update from `arrivals`. Skips Events, and custom kinds that share a built-in kind's name."""
         for arrival in arrivals:
             if (arrival.scope.api_group, arrival.scope.kind) not in SCHEDULING_KINDS_BY_NAME:

@@ -31,20 +31,20 @@ from ganger.record.handover import LEASE_POLL_S, SchedulerRole
 from ganger.record.obstacles import STARTING, Obstacle, obstacle_from_error
 from ganger.record.progress import RecorderProgress
 from ganger.record.recorder import OUTAGES, Recorder
-from ganger.record.restarting_recorder import has_store_gone_back
-from ganger.record.writer import Reconciler, check_same_record
+from ganger.record.restarting_recorder import has_store_lost_events
+from ganger.record.writer import Reconciler, check_log_matches_recorder
 from ganger.schedule.actuator import Actuator, TurnContext
 from ganger.schedule.api_requests import RequestPool, RequestSender
 from ganger.schedule.binder import Binder
 from ganger.schedule.claims.claim_actuator import ClaimActuator
 from ganger.schedule.evictor import Evictor
 from ganger.schedule.leading import LeaderCandidate, Leadership
-from ganger.schedule.name_lease import NameLease, lease_probe
+from ganger.schedule.name_lease import NameLease, lease_dry_run_probe
 from ganger.schedule.probes import (
     BIND_RIGHT_PROBE,
     READ_RIGHT_PROBES,
     Probe,
-    binding_probe,
+    binding_dry_run_probe,
     check_rbac_permissions,
 )
 from ganger.schedule.reconcile import BatchReconciler, ResourceVersions
@@ -72,12 +72,12 @@ class ConfigApplier:
         self._wanted = wanted
         self._at_start = cluster.state.config
         self._has_changed = False
-        cluster.listen(self._on_events)
+        cluster.listen(self._note_config_change)
 
     def config_to_commit(self) -> list[SchedulerConfigured]:
         """Return the configuration that a leader must commit before it decides, if any."""
         wanted, logged = self._wanted, self._cluster.state.config
-        if wanted is None or _effective_config(wanted) == _effective_config(logged):
+        if wanted is None or _config_comparison_key(wanted) == _config_comparison_key(logged):
             self._wanted = None
         elif self._has_changed or logged != self._at_start:  # pruning can hide a change's event
             log.warning(
@@ -88,12 +88,12 @@ class ConfigApplier:
             self._wanted = None
         return [] if self._wanted is None else [self._wanted]
 
-    def _on_events(self, _: State, events: Sequence[Event]) -> None:
+    def _note_config_change(self, _: State, events: Sequence[Event]) -> None:
         if self._wanted is not None and any(isinstance(each.payload, SchedulerConfigured) for each in events):
             self._has_changed = True
 
 
-def _effective_config(config: SchedulerConfigured) -> object:
+def _config_comparison_key(config: SchedulerConfigured) -> object:
     """Return a key that is equal for configurations that decide alike. Only `--name` chooses the Pods."""
     profiles = {name: config.profile_of(name) for name in config.scheduler_names}
     own = {name: profile for name, profile in profiles.items() if profile != DEFAULT_PROFILE}
@@ -124,7 +124,7 @@ class Replica:
         steady: Callable[[], float] = time.monotonic,
     ) -> None:
         if cluster.position:
-            check_same_record(cluster, fetch_cluster_uid(client), keep)
+            check_log_matches_recorder(cluster, fetch_cluster_uid(client), keep)
         check_rbac_permissions(client)
         self._clock_check = ClockCheck(cluster, client.server_time)
         self.progress = RecorderProgress()
@@ -141,15 +141,15 @@ class Replica:
         self._steady = steady
         self._name = new_process_name()
         self._candidate = LeaderCandidate(cluster.log.store, cluster.log.stream, self._name, steady)
-        self._watchdog = Watchdog(self.progress, self._next_probes)
-        self.figures.obstacle = self._watchdog.obstacle
+        self._watchdog = Watchdog(self.progress, self._next_watchdog_probes)
+        self.figures.obstacle = self._watchdog.current_obstacle
         self._stopped = Flag()
         self._recorder: Recorder | None = None
 
     def run(self) -> None:
         """Lead or wait until `stop`. Raises as `Recorder.run`, and NameTaken."""
         with self._watchdog.run_in_background(self._client.access):
-            while (lead := self._wait_for_lead()) is not None:
+            while (lead := self._wait_for_leadership()) is not None:
                 try:
                     self._run_as_leader(lead)
                 except StaleEpoch as error:
@@ -168,7 +168,7 @@ class Replica:
         if (recorder := self._recorder) is not None:
             recorder.stop()
 
-    def _wait_for_lead(self) -> Leadership | None:
+    def _wait_for_leadership(self) -> Leadership | None:
         """Wait for the lease; None after `stop`. The State follows the log, so that a takeover is quick."""
         self._watchdog.lead = None
         while not self._stopped.is_set():
@@ -183,9 +183,9 @@ class Replica:
             except OUTAGES as error:
                 self.progress.obstacle = obstacle_from_error(error)
             except StoreWentBack as error:
-                has_store_gone_back(self._cluster, error)
+                has_store_lost_events(self._cluster, error)
                 self.progress.obstacle = obstacle_from_error(error)
-            with self.progress.locked_figures() as figures:
+            with self.progress.locked_stats() as figures:
                 figures.reset_for_standby()
             self._stopped.wait(LEASE_POLL_S)
         return None
@@ -194,18 +194,18 @@ class Replica:
         """Fold new events. If the store went back, start over like a new process, and configure again."""
         cluster = self._cluster
         if cluster.log.seen.loss is not None:
-            cluster.start_over()
+            cluster.reload_after_store_rollback()
             self._configuring = ConfigApplier(cluster, self._config)
         if cluster.refresh():
             cluster.lost_head = None  # another replica leads, and its watches continue this log
 
     @contextmanager
-    def _drain_if_store_goes_back(self, requests: RequestPool) -> Iterator[None]:
+    def _drain_requests_on_store_rollback(self, requests: RequestPool) -> Iterator[None]:
         """If the store went back, wait for the requests in flight: the next list must show their effect."""
         try:
             yield
         except GangerError as error:
-            if not has_store_gone_back(self._cluster, error):
+            if not has_store_lost_events(self._cluster, error):
                 raise
             self.progress.obstacle = STARTING
             while not requests.drain(LEASE_POLL_S) and not self._stopped.is_set():
@@ -224,13 +224,13 @@ class Replica:
             )
             name = NameLease(self._role.name, lead, requests, self._steady)
             stack.callback(name.release)
-            stack.enter_context(self._drain_if_store_goes_back(requests))
+            stack.enter_context(self._drain_requests_on_store_rollback(requests))
             term = LeaderTerm(
                 self._cluster, self._role, lead, requests, name, self._reporter, configuring=self._configuring
             )
             stack.callback(term.close)
             self.figures.leads = lead.is_leading
-            with self.progress.locked_figures() as figures:
+            with self.progress.locked_stats() as figures:
                 figures.stands_by = False
             self._recorder = Recorder(
                 self._cluster,
@@ -245,13 +245,13 @@ class Replica:
                 log.warning("this replica leads")
                 self._recorder.run()
 
-    def _next_probes(self) -> list[Probe]:
+    def _next_watchdog_probes(self) -> list[Probe]:
         """The probes for the watchdog's next round. A standby also probes reading and the name's Lease."""
-        found = self._watchdog.obstacle()
+        found = self._watchdog.current_obstacle()
         if self._watchdog.lead is None or (found and found.reason == "name" and not found.is_usual):
-            return [BIND_RIGHT_PROBE, *READ_RIGHT_PROBES, lease_probe(self._role.name, self._name)]
+            return [BIND_RIGHT_PROBE, *READ_RIGHT_PROBES, lease_dry_run_probe(self._role.name, self._name)]
         return (
-            [BIND_RIGHT_PROBE, binding_probe(self.figures)]
+            [BIND_RIGHT_PROBE, binding_dry_run_probe(self.figures)]
             if self.figures.doubts_bindings
             else [BIND_RIGHT_PROBE]
         )
@@ -274,13 +274,13 @@ def create_actuators(reporter: StatusReporter) -> list[Actuator]:
         # Evictions and bindings come before status and Events.
         Evictor(),
         claims,
-        Binder(claims.prepare),
+        Binder(claims.claim_readiness_of),
         reporter,
     ]
 
 
 class LeaderTerm:
-    """The SchedulerHook of a replica, with its decider and actuators, for as long as it has `lead`."""
+    """One replica's time as the leader: it makes the decisions, and runs the actuators."""
 
     def __init__(
         self,
@@ -310,28 +310,27 @@ class LeaderTerm:
         self._actuators = create_actuators(reporter)
         self._unseen_events: dict[int, list[Event]] = {}
         """By index of the actuator: the events since its last turn; no entry before its first turn."""
-        cluster.listen(self._on_events)
+        cluster.listen(self._buffer_events_for_actuators)
 
     def close(self) -> None:
-        """Stop listening to the log, and close the actuators. No turn follows."""
-        self._cluster.unlisten(self._on_events)
+        self._cluster.unlisten(self._buffer_events_for_actuators)
         for actuator in self._actuators:
             actuator.close()
 
     def on_arrivals(self, arrivals: Sequence[Arrival]) -> None:
         """Store the resourceVersions of `arrivals`; renew the Lease. Raises StaleEpoch and NameTaken."""
         self._lead.raise_if_lost()
-        self._versions.on_arrivals(arrivals)
+        self._versions.update_from_watch(arrivals)
         if self._lead.is_leading():
             self._name_lease.acquire_or_renew(self._cluster.state.config)
 
-    def turn(self, commit: Callable[[Sequence[Payload]], None]) -> float | Obstacle:
+    def reconcile_once(self, commit: Callable[[Sequence[Payload]], None]) -> float | Obstacle:
         """Make the decisions that are due, and give each actuator a turn.
 
         Returns the seconds until the next decision is due, or the Obstacle that stops this replica from
         acting.
         """
-        if obstacle := self._lead.obstacle() or self._name_lease.obstacle():
+        if obstacle := self._lead.lease_obstacle() or self._name_lease.obstacle_to_acting():
             return obstacle
         cluster = self._cluster
         with cluster.lock:
@@ -344,15 +343,15 @@ class LeaderTerm:
             commit(stuck)
         with cluster.lock:
             position_before = cluster.position
-            self._decider.decide_due()
+            self._decider.schedule_due_entities()
         # The lease may have expired during any step, so it is checked again before each actuator.
         for index, actuator in enumerate(self._actuators):
-            if obstacle := self._lead.obstacle():
+            if obstacle := self._lead.lease_obstacle():
                 return obstacle
             with cluster.lock:
                 events, is_first = self._unseen_events.get(index, []), index not in self._unseen_events
                 now = cluster.clock.now()
-                facts = actuator.turn(
+                facts = actuator.reconcile_once(
                     TurnContext(cluster, now, events, is_first, self._versions.version_of, self._requests)
                 )
                 self._unseen_events[index] = []
@@ -363,7 +362,7 @@ class LeaderTerm:
         due, now = self._decider.next_decision_time(), cluster.clock.now()
         return math.inf if due is None else max(due - now, _MIN_DELAY_US) / SECOND
 
-    def _on_events(self, _: State, events: Sequence[Event]) -> None:
+    def _buffer_events_for_actuators(self, _: State, events: Sequence[Event]) -> None:
         for unseen in self._unseen_events.values():
             unseen += events
         for event in events:
@@ -387,7 +386,7 @@ class StuckPods:
         """By uid: since when a Pod has looked stuck."""
 
     def newly_stuck_events(self, state: State, now: int) -> list[PodStuck]:
-        """`new_stuck_events`, but a Pod without a grace period gets a moment for its removal."""
+        """Return events for newly stuck terminating Pods. One without a grace period gets a moment more."""
         stuck = new_stuck_events(state, now)
         self._since_us = {each.uid: self._since_us.get(each.uid, now) for each in stuck}
         return [each for each in stuck if not self._is_about_to_be_removed(state, each, now)]

@@ -31,7 +31,7 @@ class DesiredStatus(Protocol):
     def uid(self) -> str: ...
 
     @property
-    def paths(self) -> Sequence[str]:
+    def api_paths(self) -> Sequence[str]:
         """The path of the object, in each version in which it may be served."""
 
     def status_patch(self, found: Mapping[str, Any]) -> dict[str, Any]:
@@ -50,7 +50,7 @@ class _StatusWrite:
 
 
 class StatusPatches:
-    """The statuses of `what`, such as `LoadPods`, by any key. `failures` counts refused and lost requests."""
+    """The pending status writes of one kind, such as Pods. `failures` counts refused and lost requests."""
 
     def __init__(self, what: str) -> None:
         self.failures = 0
@@ -75,8 +75,7 @@ class StatusPatches:
         if (write := self._in_flight.pop(key, None)) is not None and write.future is not None:
             write.future.cancel()
 
-    def clear(self) -> None:
-        """Cancel all writes."""
+    def cancel_all_writes(self) -> None:
         for key in list(self._wanted):
             self.cancel_write(key)
 
@@ -85,7 +84,7 @@ class StatusPatches:
         for key, write in list(self._in_flight.items()):
             if write.future is not None and write.future.done():
                 del self._in_flight[key]
-                self._on_response(key, write, write.future.result(), requests, now)
+                self._patch_or_retry_after_response(key, write, write.future.result(), requests, now)
         due: list[str] = []
         for key, write in self._waiting.items():
             if len(self._in_flight) + len(due) >= MAX_IN_FLIGHT:
@@ -94,21 +93,23 @@ class StatusPatches:
                 due.append(key)
         for key in due:
             write = self._in_flight[key] = self._waiting.pop(key)
-            write.future = requests.send(WriteRequest("GET", write.wanted.paths[write.path], lane=self._what))
+            write.future = requests.send(
+                WriteRequest("GET", write.wanted.api_paths[write.path], lane=self._what)
+            )
 
-    def _on_response(
+    def _patch_or_retry_after_response(
         self, key: str, write: _StatusWrite, answer: ServerAnswer, requests: RequestSender, now: int
     ) -> None:
         """Take the next step of `write`: try the next API version, retry, compare again, or patch."""
         sent, was_patch = write.wanted, write.is_patch
         write.wanted, write.is_patch = self._wanted[key], False
         if answer.code == HTTPStatus.NOT_FOUND:
-            if write.path + 1 < len(sent.paths):
+            if write.path + 1 < len(sent.api_paths):
                 write.path += 1
                 self._waiting[key] = write
         elif not answer.ok:
             self._count_and_log_failure(answer)
-            write.due_us = now + backoff_after(write.failures)
+            write.due_us = now + backoff_us_after_failures(write.failures)
             write.failures += 1
             self._waiting[key] = write
         elif was_patch:
@@ -120,7 +121,7 @@ class StatusPatches:
                 "metadata": {"uid": sent.uid, "resourceVersion": answer.resource_version},
                 "status": status,
             }
-            path = f"{sent.paths[write.path]}/status"
+            path = f"{sent.api_paths[write.path]}/status"
             write.future = requests.send(WriteRequest("PATCH", path, patch, lane=self._what))
             write.is_patch = True
             self._in_flight[key] = write
@@ -134,8 +135,7 @@ class StatusPatches:
             log.warning("cannot write the status of %s: %s; ganger keeps trying", self._what, answer.message)
 
 
-def backoff_after(failures: int) -> int:
-    """The backoff, in microseconds, for a request that has already failed `failures` times before."""
+def backoff_us_after_failures(failures: int) -> int:
     return min(INITIAL_BACKOFF_US << min(failures, 16), MAX_BACKOFF_US)
 
 
@@ -148,7 +148,7 @@ def changed_conditions(
     """
     changed = []
     for kind, condition in wanted.items():
-        before = condition_in(manifest, kind)
+        before = find_condition(manifest, kind)
         words = {"status": condition.status, "reason": condition.reason, "message": condition.message}
         if any(before.get(field, "") != value for field, value in words.items()):
             since = before.get("lastTransitionTime") if before.get("status") == condition.status else None
@@ -160,7 +160,7 @@ def changed_conditions(
     return changed
 
 
-def condition_in(manifest: Mapping[str, Any], kind: str) -> Mapping[str, Any]:
+def find_condition(manifest: Mapping[str, Any], kind: str) -> Mapping[str, Any]:
     """Return the condition of `manifest` with the type `kind`; empty if it has none."""
     conditions = (manifest.get("status") or {}).get("conditions") or ()
     return next((each for each in conditions if each.get("type") == kind), {})

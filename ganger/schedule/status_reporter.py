@@ -81,7 +81,7 @@ class StatusReporter:
         self.figures, self._because = figures, because
         self._pods, self._groups = StatusPatches("Pods"), StatusPatches("groups")
         self._events = EventWriter()
-        self._short_gangs, self._new_reservations = ShortGangs(), NewReservations()
+        self._short_gangs, self._new_reservations = GangsBelowMinimum(), NewReservations()
         self._outdated = OutdatedStatuses()
         self._due_us: dict[str, int] = {}
         """When the Pods of each changed entity get their status."""
@@ -96,14 +96,14 @@ class StatusReporter:
         self._explains_from_s = 0.0
         self._next_reminder_us = 0
 
-    def turn(self, turn_context: TurnContext) -> Sequence[ev.Payload]:
+    def reconcile_once(self, turn_context: TurnContext) -> Sequence[ev.Payload]:
         state, now = turn_context.cluster.state, turn_context.now
         # 1. Turn new log events into Kubernetes Events, and update the groups that they concern.
         groups = self._reset(state) if turn_context.is_first else {}
         for event in turn_context.events:
-            groups.update(dict.fromkeys(self._handle_event(state, event.payload, now)))
+            groups.update(dict.fromkeys(self._report_log_event(state, event.payload, now)))
         self._queue_group_statuses(state, groups, now)
-        self._report_victims(state, now)
+        self._queue_events_for_evicted_pods(state, now)
         # 2. Find the entities whose status may have changed. A reminder treats all entities as changed.
         if turn_context.is_first or now >= self._next_reminder_us:
             self._next_reminder_us = now + REMIND_EVERY_US
@@ -111,14 +111,14 @@ class StatusReporter:
             self._refused |= {name: None for name, each in state.queue.entities.items() if each.last_attempt}
         self._plan_status_updates(state, now)
         for name in self._short_gangs.find_changed_gangs(state, now):
-            self._report_short_gang(state, name, now)
+            self._report_gang_below_minimum(state, name, now)
         # 3. Queue the Pod statuses that are due, and the Events about refusals and new reservations.
         for name in [name for name, due_us in self._due_us.items() if due_us <= now]:
             del self._due_us[name]
             self._queue_pod_statuses(state, state.queue.entities[name], now)
         self._report_unschedulable(turn_context)
-        for pod, what, note in self._new_reservations.new_events(state, now):
-            self._events.add(pod, what, note, now)
+        for pod, what, note in self._new_reservations.events_for_new_reservations(state, now):
+            self._events.queue_event(pod, what, note, now)
         # 4. Read the API server's answers, and send the next queued writes.
         for writer in (self._pods, self._groups, self._events):
             writer.advance(turn_context.requests, now)
@@ -128,17 +128,17 @@ class StatusReporter:
         return ()
 
     def close(self) -> None:
-        self._pods.clear()
-        self._groups.clear()
+        self._pods.cancel_all_writes()
+        self._groups.cancel_all_writes()
 
     def _reset(self, state: State) -> dict[str, None]:
         """Forget what was reported, since another replica may have led. Returns the keys of all PodGroups."""
         self.close()
         self._due_us, self._refused, self._unexplained, self._causes, self._victims = {}, {}, {}, {}, {}
-        self._outdated, self._short_gangs = OutdatedStatuses(), ShortGangs()
+        self._outdated, self._short_gangs = OutdatedStatuses(), GangsBelowMinimum()
         return dict.fromkeys(state.groups)
 
-    def _handle_event(self, state: State, payload: ev.Payload, now: int) -> Iterable[str]:
+    def _report_log_event(self, state: State, payload: ev.Payload, now: int) -> Iterable[str]:
         """Queue the Event for `payload`, and drop outdated patches. Returns the PodGroups concerned."""
         match payload:
             case ev.GroupAttempted(entity=name):
@@ -162,11 +162,13 @@ class StatusReporter:
                     self._queue_pod_event(state, pod, payload, now)
             case ev.PodStuck() | ev.NodeRefused():
                 if (pod := state.pods.get(payload.pod)) and pod.uid == payload.uid and state.may_evict(pod):
-                    self._queue_setback_events([pod], "This Pod", payload, now)
+                    self._queue_stuck_or_paused_events([pod], "This Pod", payload, now)
                 return () if payload.group is None else (payload.group,)
             case ev.PreemptionPaused() | ev.HoldPaused():
                 if (entity := state.queue.entities.get(payload.entity)) is not None:
-                    self._queue_setback_events(state.pending_pods_of(entity), "This job", payload, now)
+                    self._queue_stuck_or_paused_events(
+                        state.pending_pods_of(entity), "This job", payload, now
+                    )
                 return ()
             case _:
                 return ()
@@ -174,20 +176,22 @@ class StatusReporter:
             self._pods.cancel_write(key)
         return () if payload.group is None else (payload.group,)
 
-    def _queue_setback_events(self, pods: Iterable[Pod], who: str, setback: ev.Setback, now: int) -> None:
+    def _queue_stuck_or_paused_events(
+        self, pods: Iterable[Pod], who: str, setback: ev.Setback, now: int
+    ) -> None:
         for pod in pods:
-            self._events.add(
+            self._events.queue_event(
                 pod, _SETBACKS[type(setback)], f"{who} {describe_rejection_or_pause(setback)}.", now
             )
 
     def _queue_pod_event(self, state: State, pod: Pod, payload: ev.Payload, now: int) -> None:
         match payload:
             case ev.BindingCompleted(node=node):
-                self._events.add(pod, SCHEDULED, pod_assigned_text(pod.key, node), now)
+                self._events.queue_event(pod, SCHEDULED, pod_assigned_text(pod.key, node), now)
                 if note := ignored_topology_message(state, pod):
-                    self._events.add(pod, TOPOLOGY_IGNORED, note, now)
+                    self._events.queue_event(pod, TOPOLOGY_IGNORED, note, now)
             case ev.BindingFailed(message=message) if pod.node is None:
-                self._events.add(pod, FAILED, message, now)
+                self._events.queue_event(pod, FAILED, message, now)
             case ev.PodEvicted(released=True):
                 self._victims[pod.uid] = pod, RELEASED, RELEASED_MESSAGE
             case ev.PodEvicted(node=node, preemptor=subject):
@@ -198,12 +202,12 @@ class StatusReporter:
             case _:
                 pass
 
-    def _report_victims(self, state: State, now: int) -> None:
+    def _queue_events_for_evicted_pods(self, state: State, now: int) -> None:
         """Queue the Events of the victims whose deletion the watch has shown, and forget the spared ones."""
         for uid, (victim, what, note) in list(self._victims.items()):
             pod = state.pods.get(victim.key)
             if pod is None or pod.uid != uid or pod.deletion_observed:
-                self._events.add(victim, what, note, now, by=state.schedules[0])
+                self._events.queue_event(victim, what, note, now, by=state.schedules[0])
             elif pod.deletion is not None:
                 continue
             del self._victims[uid]
@@ -222,7 +226,7 @@ class StatusReporter:
 
     def _plan_status_updates(self, state: State, now: int) -> None:
         """Plan a status update for each entity that has changed, and forget those that left the queue."""
-        outdated, gone = self._outdated.find_outdated(state, now)
+        outdated, gone = self._outdated.find_outdated_and_gone(state, now)
         for name in gone:
             for by_entity in (self._due_us, self._refused, self._unexplained, self._causes):
                 by_entity.pop(name, None)
@@ -230,7 +234,7 @@ class StatusReporter:
             name = entity.name
             self._due_us[name] = now if entity.gate is None else self._due_us.get(name, now + GATED_DELAY_US)
 
-    def _report_short_gang(self, state: State, name: str, now: int) -> None:
+    def _report_gang_below_minimum(self, state: State, name: str, now: int) -> None:
         """Report that the gang `name` has fewer bound members than its minimum, or that this has ended."""
         if name in state.queue.entities:
             self._due_us[name] = now
@@ -239,12 +243,12 @@ class StatusReporter:
             kind, _, key = name.partition("/")
             for pod in state.bound_pods_below(kind, key):
                 if _is_our_pod(state, pod):
-                    self._events.add(pod, GANG_SHORT, sentence, now)
+                    self._events.queue_event(pod, GANG_SHORT, sentence, now)
 
     def _queue_pod_statuses(self, state: State, entity: Entity, now: int) -> None:
         """Queue the status of the pending Pods of `entity`. If it is gated, they also get an Event."""
         short = self._short_gangs.sentences.get(entity.name, "")
-        left_out = self._outdated.cached_nodes_left_out(entity.name)
+        left_out = self._outdated.cached_reserved_or_avoided(entity.name)
         reserved = HELD_ROOM_MESSAGE if left_out.reserved else ""
         if left_out.avoided:
             reserved = f"{reserved} {AVOIDED_NODES_MESSAGE}"
@@ -253,7 +257,7 @@ class StatusReporter:
             if wanted is not None:
                 self._pods.set_desired(pod.key, wanted)
                 if entity.gate is not None and wanted.condition is not None:
-                    self._events.add(pod, FAILED, wanted.condition.message, now)
+                    self._events.queue_event(pod, FAILED, wanted.condition.message, now)
 
     def _report_unschedulable(self, turn_context: TurnContext) -> None:
         """Queue FailedScheduling, with the cause, for the Pods that the last attempt could not place."""
@@ -261,41 +265,41 @@ class StatusReporter:
         for name in list(islice(self._refused, MAX_PER_TURN)):
             del self._refused[name]
             entity = state.queue.entities[name]
-            if (cause := self._cached_cause(entity)) is None:
+            if (cause := self._cached_unschedulable_cause(entity)) is None:
                 self._unexplained.setdefault(name, now)
             else:
                 self._unexplained.pop(name, None)
-                self._queue_failed_scheduling(state, entity, cause, now)
+                self._queue_failed_scheduling_events(state, entity, cause, now)
         # After a decision, more decisions or a binding may be due. A search would delay them.
         has_decided = any(isinstance(each.payload, ev.GroupAttempted) for each in turn_context.events)
         if self._unexplained and not has_decided and time.monotonic() >= self._explains_from_s:
-            self._search_some_causes(turn_context.cluster, now)
+            self._explain_gangs_within_time_limit(turn_context.cluster, now)
         for name, since_us in list(islice(self._unexplained.items(), MAX_PER_TURN)):
             if now < since_us + CAUSE_TIMEOUT_US:
                 break
             del self._unexplained[name]
-            self._queue_failed_scheduling(state, state.queue.entities[name], "", now)
+            self._queue_failed_scheduling_events(state, state.queue.entities[name], "", now)
 
-    def _search_some_causes(self, cluster: Cluster, now: int) -> None:
-        """Search for some causes. The first search in a State builds indexes that make the others fast."""
+    def _explain_gangs_within_time_limit(self, cluster: Cluster, now: int) -> None:
+        """Find why gangs wait, and queue their Events. The first search in a State builds indexes."""
         began, until_s = time.monotonic(), math.inf
         while self._unexplained and time.monotonic() < until_s:
             entity = cluster.state.queue.entities[next(iter(self._unexplained))]
             del self._unexplained[entity.name]
-            if (cause := self._cached_cause(entity)) is None:
-                cause = self._search_cause(cluster, entity, now)
-            self._queue_failed_scheduling(cluster.state, entity, cause, now)
+            if (cause := self._cached_unschedulable_cause(entity)) is None:
+                cause = self._find_unschedulable_cause(cluster, entity, now)
+            self._queue_failed_scheduling_events(cluster.state, entity, cause, now)
             until_s = min(until_s, time.monotonic() + EXPLAINING_S)
         self._explains_from_s = began + min(time.monotonic() - began, 1) * EXPLAINING_SHARE
 
-    def _cached_cause(self, entity: Entity) -> str | None:
+    def _cached_unschedulable_cause(self, entity: Entity) -> str | None:
         """The cause of the last refusal of a gang; None if that takes a search."""
         if self._because is None or entity.is_pod or not entity.rejected or entity.gate is not None:
             return ""
         findings, cause = self._causes.get(entity.name, (None, ""))
         return cause if findings == entity.findings else None
 
-    def _search_cause(self, cluster: Cluster, entity: Entity, now: int) -> str:
+    def _find_unschedulable_cause(self, cluster: Cluster, entity: Entity, now: int) -> str:
         assert self._because is not None
         try:
             cause = self._because(cluster, entity.name, now)
@@ -305,13 +309,15 @@ class StatusReporter:
         self._causes[entity.name] = entity.findings, cause
         return cause
 
-    def _queue_failed_scheduling(self, state: State, entity: Entity, cause: str, now: int) -> None:
+    def _queue_failed_scheduling_events(self, state: State, entity: Entity, cause: str, now: int) -> None:
         for pod in state.pending_pods_of(entity) if entity.gate is None else ():
             if pod.condition is not None and pod.deletion is None and pod.arrival <= entity.snapshot:
-                self._events.add(pod, FAILED, note_with_cause(pod.condition.message, cause), now)
+                self._events.queue_event(
+                    pod, FAILED, event_note_with_cause(pod.condition.message, cause), now
+                )
 
 
-def note_with_cause(message: str, cause: str) -> str:
+def event_note_with_cause(message: str, cause: str) -> str:
     """The note of an Event: `message`, then `cause`. If they are too long, each may use half of the note."""
     if not cause:
         return message
@@ -340,8 +346,8 @@ class NewReservations:
         self._last: Sequence[Reservation] = ()
         self._since_us: dict[tuple[str, ReservationPurpose], int] = {}
 
-    def new_events(self, state: State, now: int) -> Iterator[tuple[Pod, EventType, str]]:
-        """The Events for the reservations that have begun since the last call."""
+    def events_for_new_reservations(self, state: State, now: int) -> Iterator[tuple[Pod, EventType, str]]:
+        """Yield each Pod with its Event, for the reservations that have begun since the last call."""
         current = active_reservations(state, now)
         if current is self._last:
             return
@@ -352,11 +358,11 @@ class NewReservations:
             name = each.entity, each.purpose
             self._since_us[name] = each.since_us
             if each.shares and name not in lasting and before.get(name) != each.since_us:
-                what, note = _reservation_event(state, each)
+                what, note = _reservation_event_and_note(state, each)
                 yield from ((pod, what, note) for pod in _pods_to_notify(state, each.entity))
 
 
-def _reservation_event(state: State, reservation: Reservation) -> tuple[EventType, str]:
+def _reservation_event_and_note(state: State, reservation: Reservation) -> tuple[EventType, str]:
     count = len(reservation.nodes)
     nodes = "1 node" if count == 1 else f"{count} nodes"
     if reservation.purpose is ReservationPurpose.LONG_WAIT:
@@ -401,7 +407,7 @@ CHECK_DELAY_US: Final = SECOND
 """Changes are collected for this long, since counting the Pods that have succeeded looks at all Pods."""
 
 
-class ShortGangs:
+class GangsBelowMinimum:
     """The gangs below their minimum. `sentences` has a message for each, by the subject of its root group."""
 
     def __init__(self) -> None:
@@ -412,13 +418,12 @@ class ShortGangs:
         self._due_us = 0
 
     def schedule_check(self, state: State, group: str, now: int) -> None:
-        """Plan a check of the gang of the PodGroup `group`, since the group or a member has changed."""
         if not self._suspects:
             self._due_us = now + CHECK_DELAY_US
         self._suspects[state.forest.root_entity_name(group)] = None
 
     def find_changed_gangs(self, state: State, now: int) -> list[str]:
-        """The gangs whose sentence is new or gone."""
+        """Return the gangs that fell below their minimum, recovered, or have another count."""
         if not self._suspects or now < self._due_us:
             return []
         names, self._suspects = list(self._suspects | dict.fromkeys(self.sentences)), {}

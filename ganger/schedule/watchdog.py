@@ -31,11 +31,11 @@ log = logging.getLogger("ganger.recorder")
 
 
 class Watchdog:
-    """Watches the loop that has `progress`. `probes` returns the probes for the next round."""
+    """Checks that the scheduler's loop is not hung, and that the API server accepts its probes."""
 
     def __init__(self, progress: RecorderProgress, probes: Callable[[], list[Probe]]) -> None:
         self.lead: Leadership | None = None
-        """The Lead of the current term; None for a standby."""
+        """The leadership of the current term; None for a standby."""
         self._progress = progress
         self._probes = probes
         self._asked: list[tuple[Probe, Future[ServerAnswer]]] = []
@@ -46,11 +46,11 @@ class Watchdog:
         self._first_seen_s: dict[tuple[ObstacleReason, bool], float] = {}
         self._logged_reasons: set[ObstacleReason] = set()
 
-    def obstacle(self) -> Obstacle | None:
+    def current_obstacle(self) -> Obstacle | None:
         """Return why the leader cannot bind, or a standby could not take over. Any thread; never blocks."""
         if (idle_s := self._progress.idle_s()) > HUNG_TIMEOUT_S:
             return Obstacle("hung", f"the loop has been in one step for {idle_s:.0f}s")
-        of_lead = None if (lead := self.lead) is None else lead.obstacle()
+        of_lead = None if (lead := self.lead) is None else lead.lease_obstacle()
         found = [each for each in (self._progress.obstacle, of_lead, self._refused) if each is not None]
         return min(found, key=lambda each: each.is_usual, default=None)
 
@@ -65,7 +65,6 @@ class Watchdog:
 
     @contextmanager
     def run_in_background(self, access: ClusterAccess) -> Iterator[None]:
-        """Run the watchdog's thread in the context. It sends its probes with `access`."""
         ended = Event()
         with closing(RequestPool(access, leads=lambda: True, wake=lambda: None, connections=1)) as requests:
 
@@ -84,7 +83,7 @@ class Watchdog:
 
     def log_obstacle(self, now_s: float) -> None:
         """Log each reason once while nothing can be bound, and log when the last obstacle has gone."""
-        obstacle = self.obstacle()
+        obstacle = self.current_obstacle()
         task = "take over" if self.lead is None else "bind"
         if obstacle is None:
             if self._logged_reasons:

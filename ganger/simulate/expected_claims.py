@@ -24,7 +24,7 @@ class ExpectedAllocation(msgspec.Struct, frozen=True, rename="camel", forbid_unk
 
 
 def check_resource_claims(cluster: Cluster, expected: Mapping[str, Any]) -> Iterator[str]:
-    """A claim that is expected as None must be neither allocated nor reserved. It may be deleted by now."""
+    """Yield how the claims differ from `expected`. None expects an unallocated or deleted claim."""
     claims = {name: claim for claim in cluster.list_objects(RESOURCE_CLAIM) for name in _claim_aliases(claim)}
     for name, wanted in msgspec.convert(expected, dict[str, ExpectedAllocation | None]).items():
         if name in claims:
@@ -76,7 +76,7 @@ def _format_device(result: Mapping[str, Any]) -> str:
 
 
 def check_bound_volume(cluster: Cluster, key: str, wanted: str | bool | None) -> Iterator[str]:
-    """`wanted` is the volume of the claim, True for any volume, or None if it must not be bound."""
+    """Yield a line unless the claim is bound to `wanted`; True means any volume, None not bound."""
     claim = cluster.get_object(PERSISTENT_VOLUME_CLAIM, key)
     if (
         claim is None
@@ -88,11 +88,11 @@ def check_bound_volume(cluster: Cluster, key: str, wanted: str | bool | None) ->
         _bound_volume_name(claim) is None if wanted is True else _bound_volume_name(claim) != (wanted or None)
     ):
         how = "bound" if wanted is True else f"bound to {wanted}" if wanted else "not bound"
-        yield f"expected PersistentVolumeClaim {key} {how}, it {_describe_binding_state(claim)}"
+        yield f"expected PersistentVolumeClaim {key} {how}, it {_describe_pvc_binding_state(claim)}"
 
 
 def check_selected_node(cluster: Cluster, key: str, node: str) -> Iterator[str]:
-    """The claim must be promised to `node`, and not be bound."""
+    """Yield a line unless the claim is unbound and has the selected node `node`."""
     claim = cluster.get_object(PERSISTENT_VOLUME_CLAIM, key)
     if (
         claim is None
@@ -101,11 +101,11 @@ def check_selected_node(cluster: Cluster, key: str, node: str) -> Iterator[str]:
     ):
         yield (
             f"expected PersistentVolumeClaim {key} with the selected node {node}, "
-            f"it {_describe_binding_state(claim)}"
+            f"it {_describe_pvc_binding_state(claim)}"
         )
 
 
-def _describe_binding_state(claim: Mapping[str, Any] | None) -> str:
+def _describe_pvc_binding_state(claim: Mapping[str, Any] | None) -> str:
     if claim is None:
         return "does not exist"
     if volume := _bound_volume_name(claim):

@@ -41,9 +41,9 @@ JobT = TypeVar("JobT", bound=SimulatedJob)
 
 
 class JobController(ABC, Generic[JobT]):
-    """Begins with the empty cluster of `worker`.
+    """Runs simulated jobs in virtual time, beginning with the empty cluster of `worker`.
 
-    A subclass makes the Pods, and enters them in `_guess_job_by_name`.
+    A subclass makes the Pods, and enters them in `_job_of`.
     """
 
     def __init__(self, worker: Worker, clock: VirtualClock) -> None:
@@ -53,7 +53,7 @@ class JobController(ABC, Generic[JobT]):
         self._job_of: dict[str, JobT] = {}
         """By the key of each Pod that has not ended."""
         self._victims: list[str] = []
-        worker.cluster.listen(self._on_events)
+        worker.cluster.listen(self._track_pods_and_nodes)
 
     def advance_to_arrival(self, at: int) -> None:
         """Let time pass until a job arrives `at` that moment.
@@ -77,16 +77,16 @@ class JobController(ABC, Generic[JobT]):
     def _run_due_work(self) -> int | None:
         """Do all that is due now. Returns the next time at which something is due."""
         while self._worker.step():
-            self._append_follow_ups()
+            self._append_follow_up_events()
         return self._worker.next_due()
 
-    def _append_follow_ups(self) -> None:
+    def _append_follow_up_events(self) -> None:
         """Append what follows from the last events, which a listener must not do."""
         if self._victims:
             victims, self._victims = self._victims, []
             self._recreate_pods(victims)
 
-    def _on_events(self, state: State, events: Sequence[ev.Event]) -> None:
+    def _track_pods_and_nodes(self, state: State, events: Sequence[ev.Event]) -> None:
         for event in events:
             match event.payload:
                 case ev.PodUpdated(key=key):
@@ -94,25 +94,25 @@ class JobController(ABC, Generic[JobT]):
                     if (
                         pod
                         and pod.terminal
-                        and self.use.on_pod_left_node(key, event.at)
+                        and self.use.stop_counting_pod(key, event.at)
                         and key in self._job_of
                     ):
                         self._on_pod_ended(self._job_of.pop(key), key)
                 case ev.GroupAttempted():
                     self.attempts += 1
                 case ev.PodBound(pod=key) | ev.PodAdded(key=key, node=str()):
-                    self.use.on_pod_bound(key, event.at)
+                    self.use.start_counting_pod(key, event.at)
                     if (job := self._job_of.get(key)) is not None:
                         job.add_pods_on_nodes(1, event.at)
                         self._on_pod_bound(job, key)
                 case ev.PodDeleted(key=key):
-                    if self.use.on_pod_left_node(key, event.at) and key in self._job_of:
+                    if self.use.stop_counting_pod(key, event.at) and key in self._job_of:
                         self._job_of[key].add_pods_on_nodes(-1, event.at)
                         self._victims.append(key)
                 case ev.PodEvicted() as evicted:
                     self._on_pod_evicted(evicted)
                 case ev.NodeAdded(key=name) | ev.NodeUpdated(key=name) | ev.NodeDeleted(key=name):
-                    self.use.on_node_changed(name, event.at)
+                    self.use.update_allocatable_gpus(name, event.at)
                 case _:
                     pass
 
@@ -146,17 +146,17 @@ class GpuUse:
         # GPUs that come at the time t add (end - t) each. So it is enough to sum up their products with t.
         self._allocated = self._allocatable = 0
 
-    def on_node_changed(self, name: str, at: int) -> None:
+    def update_allocatable_gpus(self, name: str, at: int) -> None:
         self._counts.invalidate((name,))
         gpus = self._counts.of_node(name).total
         self._allocatable -= (gpus - self._of_nodes.get(name, 0)) * at
         self._of_nodes[name] = gpus
 
-    def on_pod_bound(self, key: str, at: int) -> None:
+    def start_counting_pod(self, key: str, at: int) -> None:
         self._of_pods[key] = gpus = self._counts.of_pod(self._state.pods[key]).own
         self._allocated -= gpus * at
 
-    def on_pod_left_node(self, key: str, at: int) -> bool:
+    def stop_counting_pod(self, key: str, at: int) -> bool:
         """Stop counting the Pod's GPUs; return False if it had no node."""
         if (gpus := self._of_pods.pop(key, None)) is not None:
             self._allocated += gpus * at

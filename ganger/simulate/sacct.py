@@ -35,8 +35,8 @@ from ganger.simulate.trace_tables import (
     Seconds,
     TraceRow,
     TraceTable,
-    day_number_to_seconds,
-    may_be_day_number,
+    may_be_spreadsheet_date,
+    spreadsheet_date_to_seconds,
 )
 
 # How many whole GPUs a job of Slurm needs, if it had MIG slices, shards or MPS.
@@ -63,8 +63,6 @@ def is_accelerator_tres(tres: str) -> bool:
 
 
 class GpuTally:
-    """Counts the GPUs of the jobs of one log, and collects notes on these counts for the user."""
-
     def __init__(self) -> None:
         self._doubts = Counter[str]()
         self._profiles: set[str] = set()
@@ -91,17 +89,17 @@ class GpuTally:
                 self._doubts[f"{name}, which is not counted as a GPU"] += 1
         return count
 
-    def notes(self) -> Iterator[str]:
+    def gpu_count_caveats(self) -> Iterator[str]:
         if self._sliced_jobs:
             counted, used = (
                 f"{float(s / 3600):,.2f}".removesuffix(".00") for s in (self._counted_s, self._used_s)
             )
             yield (
-                f"{_jobs_have_clause(self._sliced_jobs)} MIG slices ({first_few(sorted(self._profiles))}), "
+                f"{_format_n_jobs_have(self._sliced_jobs)} MIG slices ({first_few(sorted(self._profiles))}), "
                 "which are rounded up to whole GPUs for each job: "
                 f"they count as {counted} GPU-hours, but their slices were {used}"
             )
-        yield from (f"{_jobs_have_clause(count)} {doubt}" for doubt, count in self._doubts.items())
+        yield from (f"{_format_n_jobs_have(count)} {doubt}" for doubt, count in self._doubts.items())
 
     def _count_mig_slices(self, kind: str, count: int) -> tuple[int, Gpus] | None:
         """Return `count`, and the GPUs of so many devices of this type; None if they are whole GPUs."""
@@ -121,7 +119,7 @@ def _mig_share_of_type(kind: str) -> Share | None:
     return share if share is not None and share.known else None
 
 
-def _jobs_have_clause(count: int) -> str:
+def _format_n_jobs_have(count: int) -> str:
     return f"{count_noun(count, 'job')} {by_count(count, 'has', 'have')}"
 
 
@@ -158,7 +156,7 @@ _WAS_CUT: Final = f"was cut to the width of its column; save the log with `{SACC
 _TRES_RULE: Final = "must have amounts such as cpu=8,gres/gpu=1,mem=64G,node=1"
 
 
-def is_sacct(table: TraceTable) -> bool:
+def has_sacct_header(table: TraceTable) -> bool:
     """Whether `table` has a header of sacct, also one that lacks columns or `-P`."""
     words = {word for line in table.first_lines for word in re.findall(r"\w+", line.lower())}
     return not words.isdisjoint(SACCT_COLUMNS)
@@ -169,20 +167,20 @@ def read_sacct(table: TraceTable, notes: list[str]) -> list[TraceJob]:
     if missing := [
         name for name, columns in _REQUIRED_COLUMNS.items() if set(columns).isdisjoint(table.names)
     ]:
-        raise _wrong_command_error(table, table.header_line, f"missing column {', '.join(missing)}")
+        raise _bad_sacct_output_error(table, table.header_line, f"missing column {', '.join(missing)}")
     notes += table.unused_columns_note(_USED_COLUMNS)
     # Logs that were joined can have a record twice. The later one knows more.
     records: dict[tuple[str, str], dict[str, TraceRow]] = {}
     latest: Seconds = 0
     cut_accounts: set[str] = set()
     for row in _read_rows(table):
-        column = _best_column(row, "JobID")
+        column = _preferred_nonempty_column(row, "JobID")
         if (id_match := _ID.fullmatch(row.required_text(column))) is None:
             rule = "must be the ID of a job, such as 101, 101_4 or 101+0"
             raise row.field_error(column, _WAS_CUT if row.required_text(column).endswith(_CUT_MARK) else rule)
         if not id_match[3]:
             if table.has_fixed_columns:
-                cut_accounts.update(_check_cut_values(row))
+                cut_accounts.update(_check_truncated_values(row))
             runs = records.setdefault((id_match[1], id_match[2] or ""), {})
             runs[row.fields.get("submit") or row.fields.get("start", "")] = row
             latest = max(
@@ -198,21 +196,23 @@ def read_sacct(table: TraceTable, notes: list[str]) -> list[TraceJob]:
         for count, row in enumerate(runs.values(), 1):
             name = f"job-{_to_dns_label(number)}" + (f"-run-{count}" if count > 1 else "")
             job = _parse_job(name, row, latest, tally)
-            jobs[name] = _merge_component(jobs[name], job) if name in jobs else job
-    notes += (f"{table.path}: {each}" for each in tally.notes())
+            jobs[name] = _merge_heterogeneous_component(jobs[name], job) if name in jobs else job
+    notes += (f"{table.path}: {each}" for each in tally.gpu_count_caveats())
     if cut_accounts:
         notes.append(
             f"{table.path}: accounts that sacct has cut can stand for several: "
             f"{first_few(sorted(cut_accounts))}"
         )
-    if jobs and not any(GPU in requests for job in jobs.values() for _, requests in job.pod_sets):
+    if jobs and not any(
+        GPU in requests for job in jobs.values() for _, requests in job.pod_counts_and_requests
+    ):
         notes.append(
             f"{table.path}: no job has GPUs; Slurm logs them only with AccountingStorageTRES=gres/gpu"
         )
     return shift_times_to_zero(list(jobs.values()))
 
 
-def _wrong_command_error(table: TraceTable, line: int, problem: str) -> BadTrace:
+def _bad_sacct_output_error(table: TraceTable, line: int, problem: str) -> BadTrace:
     return BadTrace(f"{table.path}, line {line}: {problem}; save the log with `{SACCT_COMMAND}`")
 
 
@@ -232,23 +232,24 @@ def _read_rows(table: TraceTable) -> Iterator[TraceRow]:
         if can_skip and len(cells) > len(names):
             del cells[free[0] : free[0] + len(cells) - len(names)]
         if len(cells) != len(names):
-            raise _wrong_command_error(table, line, f"has {len(cells)} fields, the header has {len(names)}")
+            raise _bad_sacct_output_error(
+                table, line, f"has {len(cells)} fields, the header has {len(names)}"
+            )
         yield TraceRow(
             table, line, {name: cells[at] for at, name in used if cells[at] and cells[at] not in _NO_VALUE}
         )
 
 
-def _best_column(row: TraceRow, needed: str) -> str:
-    """The best column for `needed` that has a value."""
+def _preferred_nonempty_column(row: TraceRow, needed: str) -> str:
     return next(
         (column for column in _REQUIRED_COLUMNS[needed] if column in row.fields), _REQUIRED_COLUMNS[needed][0]
     )
 
 
-def _check_cut_values(row: TraceRow) -> list[str]:
+def _check_truncated_values(row: TraceRow) -> list[str]:
     """Return the account if sacct has cut it. Raises BadTrace if it has cut a value that a run needs."""
-    needed = [_best_column(row, each) for each in ("Submit", "Start", "Elapsed")]
-    needed += [_best_column(row, "AllocTRES")] if "start" in row.fields else []
+    needed = [_preferred_nonempty_column(row, each) for each in ("Submit", "Start", "Elapsed")]
+    needed += [_preferred_nonempty_column(row, "AllocTRES")] if "start" in row.fields else []
     for column in needed:
         if row.fields.get(column, "").endswith(_CUT_MARK):
             raise row.field_error(column, _WAS_CUT)
@@ -256,13 +257,17 @@ def _check_cut_values(row: TraceRow) -> list[str]:
 
 
 def _parse_timestamp(row: TraceRow, column: str) -> Seconds | None:
-    """sacct writes dates or seconds since 1970, so a much smaller number is from a spreadsheet."""
+    """Parse a date or seconds since 1970. A much smaller number is a spreadsheet's day number."""
     at = row.parse_time(column)
-    return day_number_to_seconds(at) if at and may_be_day_number(at) and row.is_number(column) else at
+    return (
+        spreadsheet_date_to_seconds(at)
+        if at and may_be_spreadsheet_date(at) and row.is_number(column)
+        else at
+    )
 
 
 def _parse_duration(row: TraceRow, column: str) -> Seconds | None:
-    """A spreadsheet that has made day numbers of the dates has done the same to `01:00:00`."""
+    """Parse a duration. A spreadsheet with day numbers for dates has them for `01:00:00` too."""
     seconds = row.parse_seconds(column)
     if seconds and column != "elapsedraw" and row.is_number(column):
         is_in_days = seconds % 1 or _parse_timestamp(row, "start") != row.parse_time("start")
@@ -271,8 +276,11 @@ def _parse_duration(row: TraceRow, column: str) -> Seconds | None:
 
 
 def _parse_job(name: str, row: TraceRow, latest: Seconds, tally: GpuTally) -> TraceJob:
-    """A job that still runs ends at the `latest` time of the log."""
-    came, start = _parse_timestamp(row, _best_column(row, "Submit")), _parse_timestamp(row, "start")
+    """Build a job from a row. One that still runs ends at the `latest` time of the log."""
+    came, start = (
+        _parse_timestamp(row, _preferred_nonempty_column(row, "Submit")),
+        _parse_timestamp(row, "start"),
+    )
     duration_s = None if start is None else _run_duration(row, start, latest)
     # Slurm 22.05 gives a job that was cancelled in the queue a Start, but no time and no resources.
     if start is None or duration_s is None or not (duration_s or "alloctres" in row.fields):
@@ -309,7 +317,7 @@ def _unstarted_job_requests(row: TraceRow) -> Mapping[str, str]:
 
 
 def _run_duration(row: TraceRow, start: Seconds, latest: Seconds) -> Seconds:
-    if (column := _best_column(row, "Elapsed")) != "end" and (
+    if (column := _preferred_nonempty_column(row, "Elapsed")) != "end" and (
         elapsed := _parse_duration(row, column)
     ) is not None:
         return elapsed
@@ -319,35 +327,37 @@ def _run_duration(row: TraceRow, start: Seconds, latest: Seconds) -> Seconds:
 def _split_into_pod_sets(
     row: TraceRow, tally: GpuTally, duration_s: Seconds
 ) -> list[tuple[int, Mapping[str, str]]]:
-    """sacct has only the sums over the nodes. They are spread evenly, and GPUs stay whole."""
-    column = _best_column(row, "AllocTRES")
+    """Spread the job's totals evenly over its nodes, as Pod counts with requests. GPUs stay whole."""
+    column = _preferred_nonempty_column(row, "AllocTRES")
     tres = {
         name: amount
         for name, _, amount in (each.partition("=") for each in row.required_text(column).split(","))
     }
 
-    def parse_or_raise(text: str, of: str = column, unit: str = "") -> Fraction:
-        if (found := _parse_amount(text, unit)) is None:
+    def parse_amount_or_raise(text: str, of: str = column, unit: str = "") -> Fraction:
+        if (found := _parse_tres_amount(text, unit)) is None:
             raise row.field_error(of, _TRES_RULE)
         return found
 
     if "cpu" not in tres and "node" not in tres:
         raise row.field_error(column, _TRES_RULE)
     nodes = int(
-        parse_or_raise(tres["node"])
+        parse_amount_or_raise(tres["node"])
         if "node" in tres
-        else parse_or_raise(row.fields.get("nnodes", "1"), "nnodes")
+        else parse_amount_or_raise(row.fields.get("nnodes", "1"), "nnodes")
     )
     if not 1 <= nodes <= MAX_PODS_PER_JOB:
         raise row.field_error(column, f"must have from 1 to {MAX_PODS_PER_JOB} nodes")
-    cpus = parse_or_raise(tres.get("cpu", "0"))
-    devices = {name: int(parse_or_raise(text)) for name, text in tres.items() if is_accelerator_tres(name)}
+    cpus = parse_amount_or_raise(tres.get("cpu", "0"))
+    devices = {
+        name: int(parse_amount_or_raise(text)) for name, text in tres.items() if is_accelerator_tres(name)
+    }
     each, more = divmod(tally.count_whole_gpus(devices, nodes, duration_s), nodes)
     if "mem" in tres:
-        memory = parse_or_raise(tres["mem"], unit="M")
+        memory = parse_amount_or_raise(tres["mem"], unit="M")
     else:  # until Slurm 21.08, ReqMem is for each node or each cpu
         asked = row.fields.get("reqmem", "0")
-        memory = parse_or_raise(asked.rstrip("nc"), "reqmem", "M")
+        memory = parse_amount_or_raise(asked.rstrip("nc"), "reqmem", "M")
         memory *= nodes if asked.endswith("n") else cpus if asked.endswith("c") else 1
     cpu_milli, memory_mib = cpus * 1000 // nodes or None, memory // (nodes << 20) or None
     sets = ((more, each + 1), (nodes - more, each))
@@ -355,13 +365,13 @@ def _split_into_pod_sets(
 
 
 @lru_cache(maxsize=1024)
-def _parse_amount(text: str, unit: str) -> Fraction | None:
+def _parse_tres_amount(text: str, unit: str) -> Fraction | None:
     """Each unit is 1,024 times the one before. `unit` is that of a plain number."""
     found = _AMOUNT.fullmatch(text)
     return found and Fraction(found[1]) * (1 << 10 * ("", *"KMGTP").index(found[2] or unit))
 
 
-def _merge_component(job: TraceJob, component: TraceJob) -> TraceJob:
+def _merge_heterogeneous_component(job: TraceJob, component: TraceJob) -> TraceJob:
     if job.duration_s is None or component.duration_s is None:
         return job
     return replace(
@@ -370,7 +380,7 @@ def _merge_component(job: TraceJob, component: TraceJob) -> TraceJob:
         pods=job.pods + component.pods,
         min_count=job.pods + component.pods,
         limit_s=job.limit_s and component.limit_s and max(job.limit_s, component.limit_s),
-        other_pods=(*job.other_pods, *component.pod_sets),
+        other_pods=(*job.other_pods, *component.pod_counts_and_requests),
     )
 
 

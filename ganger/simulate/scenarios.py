@@ -21,7 +21,7 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, Kind, kind_
 from ganger.domain.kube.messages import NOT_HELPFUL
 from ganger.domain.state.objects import POD_SCHEDULED, Pod
 from ganger.domain.state.queue import Lane
-from ganger.history.times.moments import parse_span_us
+from ganger.history.times.moments import parse_duration_us
 from ganger.simulate.expected_claims import (
     ExpectedAllocation,
     check_bound_volume,
@@ -35,7 +35,7 @@ from ganger.worker import podgc
 from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
-from ganger.worker.error_status import status_code
+from ganger.worker.error_status import http_status_code
 
 CONTROLLERS = (podgc.ACTOR,)
 """The controllers that a scenario can run, with the short names of kube-controller-manager."""
@@ -142,8 +142,6 @@ def run_scenario(store: Store, scenario: Scenario, stream: str) -> ScenarioRepor
 
 
 class _ScenarioRun:
-    """A running scenario."""
-
     def __init__(self, store: Store, stream: str, *, pod_gc: bool) -> None:
         self.clock = VirtualClock(VIRTUAL_START_US)
         uids = count(1)
@@ -168,8 +166,8 @@ class _ScenarioRun:
             self.cluster.apply(argument["apply"])
         except Refused as error:
             faults = []
-            if "code" in argument and status_code(error) != argument["code"]:
-                faults.append(f"expected code {argument['code']}, got {status_code(error)}: {error}")
+            if "code" in argument and http_status_code(error) != argument["code"]:
+                faults.append(f"expected code {argument['code']}, got {http_status_code(error)}: {error}")
             texts = argument.get("contains", [])
             faults += [
                 f"expected an error with {text!r}, got {error.message!r}"
@@ -184,11 +182,11 @@ class _ScenarioRun:
     def step_delete(self, targets: Sequence[str]) -> list[str]:
         """Delete as kubectl does, which waits until objects without a grace period are deleted."""
         self.cluster.delete([_parse_object_ref(text) for text in targets])
-        self.worker.let_nodes_act()
+        self.worker.run_kubelets_and_controllers()
         return []
 
     def step_advance_time(self, argument: str) -> list[str]:
-        self.worker.advance(self.clock, self.clock.now() + parse_span_us(argument))
+        self.worker.advance(self.clock, self.clock.now() + parse_duration_us(argument))
         return []
 
     def step_expect(self, argument: Mapping[str, Any]) -> list[str]:
@@ -206,8 +204,8 @@ class _ScenarioRun:
     def find_pod(self, name: str) -> Pod | None:
         return self.cluster.state.pods.get(_namespaced_key(name))
 
-    def pod_state_word(self, name: str) -> str:
-        """Return the state of a Pod, in the words of the step `step_expect`."""
+    def pod_scheduling_state(self, name: str) -> str:
+        """Return a word that the step `expect` uses, such as `scheduled` or `gated`."""
         pod = self.find_pod(name)
         if pod is None:
             return "removed" if _namespaced_key(name) in self.seen else "unknown"
@@ -225,19 +223,19 @@ class _ScenarioRun:
         assert shown is not None
         return shown
 
-    def make_state_check(self, standing: str) -> Callable[[Sequence[str]], list[str]]:
+    def make_pod_state_checker(self, standing: str) -> Callable[[Sequence[str]], list[str]]:
         def check(names: Sequence[str]) -> list[str]:
             return [
                 f"expected {name} {standing}, it is {self.describe_pod_state(name)}"
                 for name in names
-                if self.pod_state_word(name) != standing
+                if self.pod_scheduling_state(name) != standing
             ]
 
         return check
 
     def describe_pod_state(self, name: str) -> str:
         pod = self.find_pod(name)
-        standing = self.pod_state_word(name)
+        standing = self.pod_scheduling_state(name)
         if pod is not None and pod.node is not None:
             return f"{standing} on {pod.node}"
         if pod is not None and pod.condition is not None and pod.condition.message:
@@ -247,7 +245,7 @@ class _ScenarioRun:
     def check_pod_counts(self, expected: Sequence[Mapping[str, Any]]) -> list[str]:
         faults = []
         for group in expected:
-            standings = [self.pod_state_word(name) for name in group["pods"]]
+            standings = [self.pod_scheduling_state(name) for name in group["pods"]]
             for standing in ("scheduled", "unschedulable"):
                 if standing in group and standings.count(standing) != group[standing]:
                     described = ", ".join(f"{name} {self.describe_pod_state(name)}" for name in group["pods"])
@@ -261,7 +259,7 @@ class _ScenarioRun:
         for name, wanted in expected.items():
             pod = self.find_pod(name)
             allowed = [wanted] if isinstance(wanted, str) else list(wanted)
-            if pod is None or pod.node not in allowed or self.pod_state_word(name) != "scheduled":
+            if pod is None or pod.node not in allowed or self.pod_scheduling_state(name) != "scheduled":
                 faults.append(
                     f"expected {name} on {' or '.join(allowed)}, it is {self.describe_pod_state(name)}"
                 )
@@ -270,12 +268,12 @@ class _ScenarioRun:
     def check_pod_is_binding(self, name: str, node: str) -> Iterator[str]:
         """Check that the Pod is assumed on `node`, and waits for its volumes or devices."""
         pod = self.find_pod(name)
-        if pod is None or pod.node != node or self.pod_state_word(name) != "binding":
+        if pod is None or pod.node != node or self.pod_scheduling_state(name) != "binding":
             yield f"expected {name} binding on {node}, it is {self.describe_pod_state(name)}"
         elif pod.condition is not None and pod.condition.status == "True":
             yield f"expected {name} binding on {node}, it has the condition {POD_SCHEDULED}"
 
-    def check_same_domain(self, expected: Sequence[Mapping[str, Any]]) -> list[str]:
+    def check_same_topology_domain(self, expected: Sequence[Mapping[str, Any]]) -> list[str]:
         faults = []
         for group in expected:
             values = {name: self._node_label_of_pod(name, group["key"]) for name in group["pods"]}
@@ -308,12 +306,14 @@ class _ScenarioRun:
         for wanted in expected:
             texts = self.explanation_texts(wanted["kind"], wanted["name"])
             is_contained = not wanted.get("whole") and wanted["contains"] in "\n".join(texts)
-            if not is_contained and not self._has_message(wanted["kind"], wanted["name"], wanted["contains"]):
+            if not is_contained and not self._has_condition_message(
+                wanted["kind"], wanted["name"], wanted["contains"]
+            ):
                 subject = f"{wanted['kind']}/{wanted['name']}"
                 faults.append(f"expected {subject} to explain {wanted['contains']!r}, got {texts}")
         return faults
 
-    def _has_message(self, kind: str, name: str, recorded: str) -> bool:
+    def _has_condition_message(self, kind: str, name: str, recorded: str) -> bool:
         """Whether a condition of the object has the whole text that was `recorded` from kube-scheduler."""
         pod = self.find_pod(name) if kind == "Pod" else None
         group = self.cluster.state.groups.get(_namespaced_key(name) if pod is None else pod.group or "")
@@ -321,7 +321,7 @@ class _ScenarioRun:
         own = _condition_messages(self.get_manifest(kind, name))
         return (
             normalize_message(recorded, plain=plain)
-            in (own if plain else strip_tree_wording(own)).splitlines()
+            in (own if plain else strip_composite_group_wording(own)).splitlines()
         )
 
     def explanation_texts(self, kind: str, name: str) -> list[str]:
@@ -429,7 +429,7 @@ def _validate_step(name: str, argument: object) -> None:
     """Raise ValueError, with the place, if `argument` is not valid for a step."""
     given = msgspec.convert(argument, _ARGUMENT_TYPES[name])
     if name == "advance":
-        parse_span_us(given)
+        parse_duration_us(given)
     elif name == "expect":
         for key, value in given.items():
             _validate_expectation(key, value)
@@ -447,30 +447,29 @@ def _validate_expectation(key: str, value: object) -> None:
 _Expectation: TypeAlias = Callable[[_ScenarioRun, Any], Iterable[str]]
 
 
-def _check_each_item(check: Callable[[_ScenarioRun, str, Any], Iterable[str]]) -> _Expectation:
-    """The expectation that calls `check` for each name and value of its argument."""
+def _make_per_item_expectation(check: Callable[[_ScenarioRun, str, Any], Iterable[str]]) -> _Expectation:
     return lambda run, expected: [fault for item in expected.items() for fault in check(run, *item)]
 
 
 _EXPECTATIONS: dict[str, _Expectation] = {
-    "scheduled": lambda run, names: run.make_state_check("scheduled")(names),
-    "gated": lambda run, names: run.make_state_check("gated")(names),
-    "unschedulable": lambda run, names: run.make_state_check("unschedulable")(names),
-    "removed": lambda run, names: run.make_state_check("removed")(names),
+    "scheduled": lambda run, names: run.make_pod_state_checker("scheduled")(names),
+    "gated": lambda run, names: run.make_pod_state_checker("gated")(names),
+    "unschedulable": lambda run, names: run.make_pod_state_checker("unschedulable")(names),
+    "removed": lambda run, names: run.make_pod_state_checker("removed")(names),
     "count": _ScenarioRun.check_pod_counts,
     "nodes": _ScenarioRun.check_pod_nodes,
-    "sameDomain": _ScenarioRun.check_same_domain,
+    "sameDomain": _ScenarioRun.check_same_topology_domain,
     "conditions": _ScenarioRun.check_conditions,
     "explain": _ScenarioRun.check_explanations,
     "queue": _ScenarioRun.check_active_queue,
     "claims": lambda run, expected: check_resource_claims(run.cluster, expected),
-    "volumes": _check_each_item(
+    "volumes": _make_per_item_expectation(
         lambda run, name, volume: check_bound_volume(run.cluster, _namespaced_key(name), volume)
     ),
-    "selectedNode": _check_each_item(
+    "selectedNode": _make_per_item_expectation(
         lambda run, name, node: check_selected_node(run.cluster, _namespaced_key(name), node)
     ),
-    "binding": _check_each_item(_ScenarioRun.check_pod_is_binding),
+    "binding": _make_per_item_expectation(_ScenarioRun.check_pod_is_binding),
 }
 
 
@@ -479,7 +478,7 @@ def _namespaced_key(name: str) -> str:
 
 
 def _parse_object_ref(text: str) -> tuple[Kind, str]:
-    """The object for `Kind/name` or `Kind/namespace/name`."""
+    """Parse `Kind/name` or `Kind/namespace/name` into a kind and a key."""
     kind, _, name = text.partition("/")
     if not name:
         raise NotFound(f"{text!r}: must be Kind/name or Kind/namespace/name")
@@ -508,12 +507,12 @@ _NOT_FOUND = re.compile(r"^(0/(\d+) nodes are available: .*\.) not found$")
 
 def normalize_message(recorded: str, *, plain: bool) -> str:
     """Return `recorded` as it is compared. `plain`: its group has no topology constraint and no parent."""
-    text = to_ganger_wording(recorded, plain=plain)
-    return text if plain else strip_tree_wording(text)
+    text = reword_kube_scheduler_message(recorded, plain=plain)
+    return text if plain else strip_composite_group_wording(text)
 
 
-def to_ganger_wording(recorded: str, *, plain: bool) -> str:
-    """`recorded` as ganger writes it.
+def reword_kube_scheduler_message(recorded: str, *, plain: bool) -> str:
+    """Rewrite a message recorded from kube-scheduler as ganger writes it.
 
     ganger names placements only for a group that is not `plain`. It does not state that no claims were given
     back, and states once what preemption found. Where PreFilter has refused a single Pod, it writes what
@@ -525,8 +524,8 @@ def to_ganger_wording(recorded: str, *, plain: bool) -> str:
     return re.sub(r"(, pod group preemption: .+?)\1+$", r"\1", text)
 
 
-def strip_tree_wording(text: str) -> str:
-    """`text` without what ganger adds for trees: which group pulled which down, what the minimum is of."""
+def strip_composite_group_wording(text: str) -> str:
+    """Remove from a message what ganger adds for nested groups, such as which parent group failed."""
     text = re.sub(r'(?:parent|ancestor) composite pod group "[^"]*" is unschedulable: ', "", text)
     text = text.replace("minGroupCount (", "minCount (")
     return re.sub(r"(pod group is unschedulable, )\1+", r"\1", text)

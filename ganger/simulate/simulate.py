@@ -94,7 +94,6 @@ def simulate(
 
 
 def require_empty_cluster(cluster: Cluster) -> None:
-    """Raise a GangerError if `cluster` has events."""
     if cluster.state.position:
         raise GangerError(
             f"cluster {cluster.log.stream!r} is not empty; simulate in a new one with `--cluster NAME`"

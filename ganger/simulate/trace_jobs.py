@@ -19,7 +19,7 @@ MAX_DEADLINE_S = 2**31 - 1
 
 @dataclass(frozen=True, slots=True)
 class TraceJob:
-    """One job. `submit_s` counts from the trace's own zero; `duration_s` None: it never started."""
+    """A job of a trace. `submit_s` counts from the trace's zero; `duration_s` is None if it never ran."""
 
     name: str
     submit_s: Seconds
@@ -47,18 +47,20 @@ class TraceJob:
     @property
     def needs_no_gpus(self) -> bool:
         """Whether the job's requests are known and have no accelerator."""
-        return all(requests and not any(map(is_accelerator, requests)) for _, requests in self.pod_sets)
+        return all(
+            requests and not any(map(is_accelerator, requests))
+            for _, requests in self.pod_counts_and_requests
+        )
 
     @property
-    def pod_sets(self) -> tuple[tuple[int, Mapping[str, str]], ...]:
-        """Return pairs of a number of Pods and their requests."""
+    def pod_counts_and_requests(self) -> tuple[tuple[int, Mapping[str, str]], ...]:
         return ((self.pods - sum(count for count, _ in self.other_pods), self.requests), *self.other_pods)
 
     def manifests(self) -> list[dict[str, Any]]:
         """The objects of the job, the group first."""
         if not self.is_gang:
             return [self.pod_manifest(self.name, self.requests)]
-        of_each = (requests for count, requests in self.pod_sets for _ in range(count))
+        of_each = (requests for count, requests in self.pod_counts_and_requests for _ in range(count))
         return [
             self.pod_group_manifest(),
             *(self.pod_manifest(f"{self.name}-{index}", each) for index, each in enumerate(of_each)),
@@ -109,7 +111,6 @@ def shift_times_to_zero(jobs: list[TraceJob]) -> list[TraceJob]:
 
 
 def priority_class_manifest(value: int) -> dict[str, Any]:
-    """The PriorityClass that the jobs with this priority name."""
     metadata = {"name": f"priority-{value}"}
     return {
         "apiVersion": "scheduling.k8s.io/v1",
@@ -120,7 +121,7 @@ def priority_class_manifest(value: int) -> dict[str, Any]:
 
 
 def resource_quantities(cpu_milli: int | None, memory_mib: int | None, gpus: int | None) -> dict[str, str]:
-    """The amounts that are known, by resource."""
+    """Return the Kubernetes quantities by resource name, without the unknown amounts."""
     amounts = {}
     if cpu_milli is not None:
         amounts["cpu"] = f"{cpu_milli}m"

@@ -1,4 +1,4 @@
-"""Tables as people save them: the lines of a file, its header, and fields with numbers and times."""
+"""Reads the tables of traces: CSV or fixed columns, their header, and fields with numbers and times."""
 
 import csv
 import re
@@ -111,13 +111,13 @@ class TraceRow:
         return Fraction(micros, SECOND) if micros % SECOND else micros // SECOND
 
 
-def may_be_day_number(number: Seconds) -> bool:
+def may_be_spreadsheet_date(number: Seconds) -> bool:
     """Whether a spreadsheet has this number for a date from 2000 to 2049."""
     return 36_526 <= number < 54_789
 
 
-def day_number_to_seconds(number: Seconds) -> int:
-    """The nearest second since 1970."""
+def spreadsheet_date_to_seconds(number: Seconds) -> int:
+    """Convert a spreadsheet's day number to the nearest second since 1970."""
     return round((number - _DAY_OF_EPOCH) * DAY_S)
 
 
@@ -145,7 +145,10 @@ class TraceTable:
         self.header_line, self.separator, _ = max(
             headers,
             key=lambda header: len(
-                {_normalize_column_name(_join_words(cell.strip().strip('"'))) for cell in header[2]}
+                {
+                    _normalize_column_name(_join_words_with_underscores(cell.strip().strip('"')))
+                    for cell in header[2]
+                }
                 & {*wanted}
             ),
         )
@@ -154,7 +157,7 @@ class TraceTable:
         self._spans = [each.span() for each in re.finditer("-+", ruler)]
         self._lines = enumerate(chain(rest, lines), self.header_line)
         _, header = next(self.read_cells(), (0, []))
-        self.written = [_join_words(cell) for cell in header]
+        self.written = [_join_words_with_underscores(cell) for cell in header]
         self.names = [_normalize_column_name(cell) for cell in self.written]
 
     @property
@@ -162,7 +165,7 @@ class TraceTable:
         return bool(self._spans)
 
     def read_cells(self, *, has_free_text: bool = False) -> Iterator[tuple[int, list[str]]]:
-        """The lines that were not read yet, each with its number.
+        """Yield the number and the cells of each line that was not read yet.
 
         With `has_free_text`, a quote can be part of a field, so it never joins two lines.
         """
@@ -227,14 +230,13 @@ class TraceTable:
             yield TraceRow(self, line, {name: cell for name, cell in zip(names, cells, strict=False) if name})
 
     def unused_columns_note(self, used: tuple[str, ...]) -> list[str]:
-        """A note that names the columns which are not `used`, if there are any."""
         others = [
             own for name, own in zip(self.names, self.written, strict=True) if name and name not in used
         ]
         return [f"{self.path}: columns that are not used: {', '.join(others)}"] if others else []
 
 
-def _join_words(cell: str) -> str:
+def _join_words_with_underscores(cell: str) -> str:
     return "_".join(cell.split())
 
 

@@ -32,8 +32,8 @@ from ganger.simulate.trace_tables import (
     BadTrace,
     TraceRow,
     TraceTable,
-    day_number_to_seconds,
-    may_be_day_number,
+    may_be_spreadsheet_date,
+    spreadsheet_date_to_seconds,
 )
 
 __all__ = [
@@ -42,7 +42,7 @@ __all__ = [
     "BadTrace",
     "Trace",
     "TraceJob",
-    "ample_cpu_and_memory",
+    "never_limiting_cpu_and_memory",
     "node_manifest",
     "read_trace",
 ]
@@ -79,16 +79,16 @@ class Trace:
 
 
 def read_trace(path: Path) -> Trace:
-    """The trace in a folder or a file. Raises BadTrace if a file is missing or a field is not valid."""
+    """Read a folder or a file. Raises BadTrace if a file is missing or a field is not valid."""
     notes: list[str] = []
     of_nodes, of_jobs = path / "nodes.csv", path / "jobs.csv" if path.is_dir() else path
     has_nodes = path.is_dir() and (of_nodes.exists() or not of_jobs.exists())
     nodes = _parse_nodes(TraceTable(of_nodes, _NODE_COLUMNS), notes) if has_nodes else {}
     table = TraceTable(of_jobs, _HEADER_COLUMNS)
-    if _is_jobs_table(table):
+    if _has_jobs_csv_columns(table):
         divided = any(QUEUE in labels for _, labels in nodes.values())
         jobs = _parse_jobs(table, notes, divided=divided, has_models=has_nodes)
-    elif sacct.is_sacct(table):
+    elif sacct.has_sacct_header(table):
         jobs = sacct.read_sacct(table, notes)
     else:
         raise BadTrace(
@@ -96,8 +96,8 @@ def read_trace(path: Path) -> Trace:
             f"or be the output of `{sacct.SACCT_COMMAND}`"
         )
     jobs.sort(key=lambda job: (job.submit_s, job.name))
-    requests = {tuple(each.items()) for job in jobs for _, each in job.pod_sets}
-    unlimited = ample_cpu_and_memory(parse_amounts(dict(each)) for each in requests)
+    requests = {tuple(each.items()) for job in jobs for _, each in job.pod_counts_and_requests}
+    unlimited = never_limiting_cpu_and_memory(parse_amounts(dict(each)) for each in requests)
     manifests = (node_manifest(name, unlimited | has, labels) for name, (has, labels) in nodes.items())
     return Trace(path.resolve().name, tuple(manifests), tuple(jobs), tuple(notes))
 
@@ -111,17 +111,17 @@ def describe_trace_format(path: Path) -> str | None:
         table = TraceTable(of_jobs, _HEADER_COLUMNS)
     except (BadTrace, OSError):
         return None
-    if _is_jobs_table(table):
+    if _has_jobs_csv_columns(table):
         return "a table of jobs"
     return "a log of sacct" if {"jobid", "jobidraw"}.intersection(table.names) else None
 
 
-def _is_jobs_table(table: TraceTable) -> bool:
+def _has_jobs_csv_columns(table: TraceTable) -> bool:
     return len(set(_JOB_COLUMNS).intersection(table.names)) > 1
 
 
-def ample_cpu_and_memory(requests: Iterable[Mapping[str, int]]) -> dict[str, str]:
-    """So much cpu and memory that Pods with these `requests`, in base units, never lack either on a node."""
+def never_limiting_cpu_and_memory(requests: Iterable[Mapping[str, int]]) -> dict[str, str]:
+    """Return a node's cpu and memory, so large that Pods with these base-unit `requests` always fit."""
     asked = list(requests)
     most = {name: max((each.get(name, 0) for each in asked), default=0) for name in (CPU, MEMORY)}
     return {name: to_quantity(name, amount * _PODS_PER_NODE) for name, amount in most.items() if amount}
@@ -207,12 +207,12 @@ def _parse_jobs(table: TraceTable, notes: list[str], *, divided: bool, has_model
         notes.append(
             f"{table.path}: {have} a fraction of a GPU, which is rounded up to a whole GPU for each Pod"
         )
-    if not has_dates and jobs and all(may_be_day_number(job.submit_s) for job in jobs):
-        return _convert_day_numbers(table, jobs, notes, fractional)
+    if not has_dates and jobs and all(may_be_spreadsheet_date(job.submit_s) for job in jobs):
+        return _convert_spreadsheet_dates(table, jobs, notes, fractional)
     return shift_times_to_zero(jobs) if has_dates else jobs
 
 
-def _convert_day_numbers(
+def _convert_spreadsheet_dates(
     table: TraceTable, jobs: list[TraceJob], notes: list[str], fractional: TraceRow | None
 ) -> list[TraceJob]:
     """Convert times that all look like a spreadsheet's dates. The duration in `fractional` is not whole."""
@@ -223,9 +223,11 @@ def _convert_day_numbers(
         return jobs
     if fractional and all((job.duration_s or 0) < 60 for job in jobs):
         raise fractional.field_error("duration_s", "looks like days, as submit_s does: multiply it by 86400")
-    since = rfc3339(day_number_to_seconds(first) * SECOND)[:10]
+    since = rfc3339(spreadsheet_date_to_seconds(first) * SECOND)[:10]
     notes.append(f"{looks}, and is read as dates from {since}; if it has seconds, let them count from 0")
-    return shift_times_to_zero([replace(job, submit_s=day_number_to_seconds(job.submit_s)) for job in jobs])
+    return shift_times_to_zero(
+        [replace(job, submit_s=spreadsheet_date_to_seconds(job.submit_s)) for job in jobs]
+    )
 
 
 def _parse_job(row: TraceRow, *, divided: bool, has_models: bool) -> TraceJob:

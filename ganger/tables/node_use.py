@@ -23,7 +23,7 @@ _CLOSED: Final = (NOT_READY, CORDONED)
 
 
 class NodeUse(NamedTuple):
-    """`gpus` are allocatable. The node's capacity has `failed` ones beyond those.
+    """A node's state and GPU use. `gpus` are allocatable, and its capacity has `failed` ones more.
 
     `left` is what Pods have not requested of each resource, in base units.
     """
@@ -39,7 +39,7 @@ class NodeUse(NamedTuple):
 
     @property
     def idle_gpus(self) -> Gpus:
-        """Never negative: a Pod can go on using a failed GPU, so more can be in use than allocatable."""
+        """The unused GPUs; never negative, although a Pod can go on using a failed GPU."""
         return max(self.gpus - self.used, 0)
 
     @property
@@ -49,7 +49,7 @@ class NodeUse(NamedTuple):
 
 
 def gpu_use_of_nodes(cluster: Cluster, state: State, now: int) -> list[NodeUse]:
-    """All nodes of `state`, by name. It reads every Pod, so do not call it with the cluster's lock."""
+    """Return the GPU use of each node, by name. It reads every Pod, so call it without the lock."""
     on_node = defaultdict[str, list[Pod]](list)
     for pod in state.pods.values():
         if pod.node is not None and not pod.terminal:
@@ -63,7 +63,7 @@ def gpu_use_of_nodes(cluster: Cluster, state: State, now: int) -> list[NodeUse]:
         uses.append(
             NodeUse(
                 name=name,
-                state=_node_state(facts, conditions or []),
+                state=_node_availability_label(facts, conditions or []),
                 model=cards.model,
                 gpus=cards.total,
                 used=total_gpus_of_pods(Case(cluster, state, now, Ref(NODE.name, "", name)), on_node[name]),
@@ -75,7 +75,7 @@ def gpu_use_of_nodes(cluster: Cluster, state: State, now: int) -> list[NodeUse]:
     return uses
 
 
-def _node_state(facts: NodeFacts, conditions: list[Mapping[str, Any]]) -> str:
+def _node_availability_label(facts: NodeFacts, conditions: list[Mapping[str, Any]]) -> str:
     refusing = {taint.key for taint in facts.taints if taint.effect != PREFER_NO_SCHEDULE}
     if not is_node_ready(conditions, facts.taints):
         return NOT_READY
@@ -85,5 +85,5 @@ def _node_state(facts: NodeFacts, conditions: list[Mapping[str, Any]]) -> str:
 
 
 def _gpus_in_capacity(state: State, facts: NodeFacts, status: Mapping[str, Any]) -> Gpus:
-    """The kubelet leaves an unhealthy device in the capacity, and takes it out of what is allocatable."""
+    """Count the GPUs in `status.capacity`, which unlike allocatable includes unhealthy devices."""
     return node_cards(facts.labels, parse_amounts(status.get("capacity") or {}), state.gpu_claims.named).total

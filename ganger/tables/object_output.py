@@ -26,7 +26,6 @@ _Dumper.add_representer(str, _represent_string)
 
 
 def format_json_or_yaml(body: Any, output: str) -> str:
-    """`body` as text, `output` is `json` or `yaml`."""
     if output == "json":
         return escape_unsafe_characters(json.dumps(body, indent=4, ensure_ascii=False)) + "\n"
     text: str = yaml.dump(body, Dumper=_Dumper, sort_keys=False, allow_unicode=True, width=2**31)

@@ -23,7 +23,6 @@ def conditions_by_type(shown: Shown) -> dict[str, Mapping[str, Any]]:
 
 
 def pod_status(shown: Shown) -> str:
-    """The status of a Pod, as in kubectl."""
     if "deletionTimestamp" in shown["metadata"]:
         return "Terminating"
     phase: str = (shown.get("status") or {}).get("phase") or "Pending"
@@ -54,7 +53,6 @@ def pod_group_name(shown: Shown) -> str:
 
 
 def format_taints(shown: Shown) -> list[str]:
-    """The taints of a Node, as in kubectl."""
     return [format_taint(parse_taint(taint)) for taint in _spec(shown).get("taints") or ()]
 
 
@@ -66,7 +64,7 @@ def format_field(value: object, otherwise: str = "") -> str:
 
 
 def involved_object(event: Shown) -> Mapping[str, Any]:
-    """The reference to the object that an Event of either API is about."""
+    """Return the object reference of an Event of either API group."""
     target: Mapping[str, Any] = event.get("involvedObject") or event["regarding"]
     return target
 
@@ -107,12 +105,11 @@ _ACCESS_MODES: Final = {
 
 
 def format_access_modes(section: Mapping[str, Any]) -> str:
-    """`RWO,ROX`, of a spec or a status."""
+    """Abbreviate the access modes of a volume's spec or status, such as `RWO,ROX`."""
     return ",".join(short for mode, short in _ACCESS_MODES.items() if mode in section.get("accessModes", ()))
 
 
 def volume_phase(shown: Shown) -> str:
-    """The status of a PersistentVolume or its claim."""
     return (
         "Terminating"
         if "deletionTimestamp" in shown["metadata"]
@@ -121,7 +118,6 @@ def volume_phase(shown: Shown) -> str:
 
 
 def storage_class_of(shown: Shown) -> str:
-    """The StorageClass of a PersistentVolume or its claim."""
     field = shown.get("spec", {}).get("storageClassName", "")
     return str(shown["metadata"].get("annotations", {}).get(CLASS_ANNOTATION, field))
 
@@ -136,13 +132,13 @@ def format_storage_class_name(storage_class: Shown) -> str:
     return f"{name} (default)" if is_default_class(storage_class) else name
 
 
-def token_audiences(driver: Shown) -> str:
+def csi_token_audiences(driver: Shown) -> str:
     requests = driver.get("spec", {}).get("tokenRequests")
     return ",".join(each.get("audience", "") for each in requests) if requests else "<unset>"
 
 
-def claim_state(claim: Shown) -> str:
-    """`pending`, or `allocated,reserved`, of a ResourceClaim."""
+def resource_claim_state(claim: Shown) -> str:
+    """Return the state of a ResourceClaim, such as `pending` or `allocated,reserved`."""
     status = claim.get("status", {})
     applies = {
         "deleted": "deletionTimestamp" in claim["metadata"],
@@ -157,7 +153,7 @@ def format_allocated_devices(claim: Shown) -> str:
     return ",".join(f"{each['pool']}/{each['device']}" for each in results)
 
 
-def describe_claims(owner: Shown) -> Iterator[str]:
+def describe_pvcs_and_device_claims(owner: Shown) -> Iterator[str]:
     """A line for each claim of a Pod or a PodGroup: `data: PersistentVolumeClaim data-0`."""
     spec, status = owner.get("spec", {}), owner.get("status", {})
     for volume in spec.get("volumes", ()):

@@ -13,8 +13,8 @@ if TYPE_CHECKING:  # a command that asks a server has no State
     from ganger.domain.state.state import State
 
 
-class GroupFacts(msgspec.Struct, frozen=True):
-    """The status of a group: how many members count toward its minimum and are bound, verdict, lane.
+class GroupRowValues(msgspec.Struct, frozen=True):
+    """The values in a group's table row: its created and bound members, its status and its queue.
 
     The members of a composite are the groups right below it. `ready` of them have their quorum, `bound` of
     them have started.
@@ -28,37 +28,35 @@ class GroupFacts(msgspec.Struct, frozen=True):
 
 
 class TableFacts(msgspec.Struct, frozen=True):
-    """The facts at `now` (microseconds) about groups, by key, and nodes, by name.
+    """The computed values for a table at `now` (microseconds): group status by key, node use by name.
 
     `used` is what the Pods on a node request, by resource in base units, with `pods`. `devices` are the
     extended resources of the cluster, such as `nvidia.com/gpu`, sorted.
     """
 
     now: int
-    groups: Mapping[str, GroupFacts] = {}
+    groups: Mapping[str, GroupRowValues] = {}
     used: Mapping[str, Mapping[str, int]] = {}
     devices: Sequence[str] = ()
 
 
-def needs_table_facts(kind: Kind) -> bool:
-    """Whether the tables of a kind need more than `now`."""
+def table_needs_cluster_state(kind: Kind) -> bool:
     return kind in (NODE, POD_GROUP, COMPOSITE_POD_GROUP)
 
 
-def collect_table_facts(state: "State", kind: Kind, keys: Collection[str], now: int) -> TableFacts:
-    """The facts about the objects of a kind with these keys, without those that `state` does not have."""
+def collect_computed_column_values(state: "State", kind: Kind, keys: Collection[str], now: int) -> TableFacts:
+    """Return node usage or group status for the rows with these `keys` that `state` has."""
     if kind is NODE:
         return TableFacts(
             now, used={key: state.nodes.used(key) for key in keys}, devices=_extended_resource_names(state)
         )
-    if needs_table_facts(kind):
-        return TableFacts(now, groups=_facts_by_group(state, kind, keys, now))
+    if table_needs_cluster_state(kind):
+        return TableFacts(now, groups=_group_row_values_by_key(state, kind, keys, now))
     return TableFacts(now)
 
 
-def group_facts(quorum: "Quorum | None", verdict: str, lane: str | None) -> GroupFacts:
-    """The facts about a group that has this `quorum`."""
-    return GroupFacts(
+def pod_group_row_values(quorum: "Quorum | None", verdict: str, lane: str | None) -> GroupRowValues:
+    return GroupRowValues(
         created=0 if quorum is None else quorum.created,
         bound=0 if quorum is None else quorum.scheduled - (quorum.assumed or 0),
         status=str(verdict),
@@ -74,7 +72,9 @@ def _extended_resource_names(state: "State") -> list[str]:
     )
 
 
-def _facts_by_group(state: "State", kind: Kind, keys: Collection[str], now: int) -> dict[str, GroupFacts]:
+def _group_row_values_by_key(
+    state: "State", kind: Kind, keys: Collection[str], now: int
+) -> dict[str, GroupRowValues]:
     from ganger.domain.describing.figures import VerdictKind
     from ganger.domain.describing.queue_listing import BINDING
     from ganger.domain.state.queue import Lane
@@ -102,5 +102,5 @@ def _facts_by_group(state: "State", kind: Kind, keys: Collection[str], now: int)
             lane = Lane.GATED.value
         elif entity is None and binding and not binding.isdisjoint(state.leaf_group_keys(kind.name, key)):
             lane = BINDING
-        facts[key] = group_facts(build_quorum(question, group), verdict, lane)
+        facts[key] = pod_group_row_values(build_quorum(question, group), verdict, lane)
     return facts

@@ -12,10 +12,10 @@ UNSAFE: Final = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u061c\u200e\u200f\u202
 
 def replace_unsafe_characters(text: str) -> str:
     """`text` with a visible character for each unsafe one. Length, columns and styles stay."""
-    return UNSAFE.sub(lambda found: _control_picture(ord(found[0])), text)
+    return UNSAFE.sub(lambda found: _visible_symbol_for_control_char(ord(found[0])), text)
 
 
-def _control_picture(code: int) -> str:
+def _visible_symbol_for_control_char(code: int) -> str:
     return chr(0x2400 + code) if code < 0x20 else "\u2421" if code == 0x7F else "\ufffd"
 
 

@@ -11,14 +11,14 @@ from typing import get_args
 
 from ganger.domain.errors import GangerError
 from ganger.replay.replay import ArchivedLog
-from ganger.testing.decisions import replay_difference, snapshot_difference
+from ganger.testing.decisions import find_replay_difference, find_snapshot_decision_difference
 from ganger.testing.differences import Check, Difference
 from ganger.testing.failures import steps
-from ganger.testing.folds import PIECE_SIZES, fold_difference, fork_difference
-from ganger.testing.lines import events_of, first_state
+from ganger.testing.folds import PIECE_SIZES, find_field_shared_with_fork, find_fold_nondeterminism
+from ganger.testing.lines import events_of, initial_state_of
 from ganger.testing.own_plugins import OwnPlugin, install_plugins
-from ganger.testing.plugins import plugin_difference
-from ganger.testing.policy import policy_difference
+from ganger.testing.plugins import find_plugin_nondeterminism
+from ganger.testing.policy import find_gpu_policy_violation
 from ganger.testing.processes import HASH_SEEDS, Processes
 from ganger.testing.rules import RuleCheck
 
@@ -29,7 +29,11 @@ def main() -> int:
     parser.add_argument("--first", choices=get_args(Check), help="the check to begin with")
     parser.add_argument("--plugin", action="append", default=[], metavar="MODULE:CLASS", help="repeatable")
     parser.add_argument(
-        "--pieces", type=_parse_piece_sizes, default=PIECE_SIZES, metavar="N,…", help="events to fold at once"
+        "--pieces",
+        type=_parse_event_batch_sizes,
+        default=PIECE_SIZES,
+        metavar="N,…",
+        help="events to fold at once",
     )
     parser.add_argument("--hash-seeds", default=",".join(HASH_SEEDS), metavar="SEED,…")
     options = parser.parse_args()
@@ -38,7 +42,7 @@ def main() -> int:
     except (AttributeError, ImportError, TypeError, ValueError) as error:
         parser.error(f"--plugin must be MODULE:CLASS of a filter or a score: {error}")
     try:
-        difference = _first_difference(options)
+        difference = _run_checks_until_difference(options)
     except (GangerError, OSError) as error:
         parser.exit(2, f"error: {error}\n")
     lines = (
@@ -50,13 +54,13 @@ def main() -> int:
     return 1 if difference else 0
 
 
-def _parse_piece_sizes(text: str) -> tuple[int, ...]:
+def _parse_event_batch_sizes(text: str) -> tuple[int, ...]:
     if not all(each.isdecimal() and int(each) for each in text.split(",")):
         raise argparse.ArgumentTypeError(f"{text!r} must be numbers from 1 on, such as 1,7,60")
     return tuple(map(int, text.split(",")))
 
 
-def _first_difference(options: argparse.Namespace) -> Difference | None:
+def _run_checks_until_difference(options: argparse.Namespace) -> Difference | None:
     log, seeds = options.log, options.hash_seeds.split(",")
 
     def check_in_processes() -> Difference | None:
@@ -64,16 +68,18 @@ def _first_difference(options: argparse.Namespace) -> Difference | None:
             return processes.difference(log)
 
     def check_plugins() -> Difference | None:
-        found = (plugin_difference(resolve_name(each), events_of(log), seeds) for each in options.plugin)
+        found = (
+            find_plugin_nondeterminism(resolve_name(each), events_of(log), seeds) for each in options.plugin
+        )
         return next(filter(None, found), None)
 
     checks: dict[Check, Callable[[], Difference | None]] = {
-        "fold": lambda: fold_difference(log, options.pieces),
-        "fork": lambda: fork_difference(log),
-        "replay": lambda: replay_difference(log),
-        "snapshot": lambda: snapshot_difference(log),
+        "fold": lambda: find_fold_nondeterminism(log, options.pieces),
+        "fork": lambda: find_field_shared_with_fork(log),
+        "replay": lambda: find_replay_difference(log),
+        "snapshot": lambda: find_snapshot_decision_difference(log),
         "rules": lambda: None if log.read_start_with_events() else RuleCheck().check_events(events_of(log)),
-        "policy": lambda: policy_difference(first_state(log), events_of(log)),
+        "policy": lambda: find_gpu_policy_violation(initial_state_of(log), events_of(log)),
         "processes": check_in_processes,
         "plugin": check_plugins,
     }

@@ -19,10 +19,10 @@ from ganger.testing.differences import (
     first_unequal_state_field,
 )
 from ganger.testing.failures import REPLAY
-from ganger.testing.lines import events_of, first_state
+from ganger.testing.lines import events_of, initial_state_of
 
 
-def replay_difference(source: ReplaySource) -> Difference | None:
+def find_replay_difference(source: ReplaySource) -> Difference | None:
     """Return the first decision that differs in a replay. Raises CorruptLog if the hash chain is broken."""
     divergence = replay(source).divergence
     return None if divergence is None else _divergence_to_difference(divergence)
@@ -56,19 +56,19 @@ def _divergence_to_difference(divergence: Divergence) -> Difference:
     )
 
 
-def snapshot_difference(source: ReplaySource) -> Difference | None:
-    """Decides before each attempt and at the end: on the running State, and on a snapshot of it."""
-    state = first_state(source)
+def find_snapshot_decision_difference(source: ReplaySource) -> Difference | None:
+    """Return the first decision that differs between the running State and a snapshot of it."""
+    state = initial_state_of(source)
     for event in events_of(source):
         if isinstance(event.payload, GroupAttempted) and (
-            found := _second_decision_difference(state, event.at)
+            found := _compare_decision_on_snapshot(state, event.at)
         ):
             return found
         fold(state, (event,))
-    return _second_decision_difference(state, state.at)
+    return _compare_decision_on_snapshot(state, state.at)
 
 
-def _second_decision_difference(state: State, now: int) -> Difference | None:
+def _compare_decision_on_snapshot(state: State, now: int) -> Difference | None:
     before = encode_state(state)
     first, second = decide(state, now), decide(decode_state(before), now)
     if encode_state(state) != before:

@@ -6,9 +6,9 @@ AssertionError that explains itself (`failures.py`).
 
 from collections.abc import Sequence
 
-from ganger.testing.decisions import replay_difference, snapshot_difference
+from ganger.testing.decisions import find_replay_difference, find_snapshot_decision_difference
 from ganger.testing.failures import assert_no_difference
-from ganger.testing.folds import PIECE_SIZES, fold_difference, fork_difference
+from ganger.testing.folds import PIECE_SIZES, find_field_shared_with_fork, find_fold_nondeterminism
 from ganger.testing.lines import Log, as_replay_source
 from ganger.testing.processes import Processes
 
@@ -27,7 +27,7 @@ def assert_folds_alike(source: Log, pieces: Sequence[int] = PIECE_SIZES) -> None
     A State must not change while events are folded into its fork, nor the other way round.
     """
     log = as_replay_source(source)
-    assert_no_difference(fold_difference(log, pieces) or fork_difference(log), log)
+    assert_no_difference(find_fold_nondeterminism(log, pieces) or find_field_shared_with_fork(log), log)
 
 
 def assert_decides_alike(source: Log) -> None:
@@ -36,13 +36,13 @@ def assert_decides_alike(source: Log) -> None:
     Deciding must not change the State.
     """
     log = as_replay_source(source)
-    assert_no_difference(replay_difference(log) or snapshot_difference(log), log)
+    assert_no_difference(find_replay_difference(log) or find_snapshot_decision_difference(log), log)
 
 
 def assert_replays(source: Log) -> None:
     """The hash chain is correct, and each attempt is the same when it is repeated."""
     log = as_replay_source(source)
-    assert_no_difference(replay_difference(log), log)
+    assert_no_difference(find_replay_difference(log), log)
 
 
 def assert_deterministic(source: Log, processes: Processes | None = None) -> None:

@@ -70,7 +70,10 @@ def first_unequal_state_field(first: State, second: State) -> Unequal:
     if encode_state(first) == encode_state(second):
         found = first_unequal_field(
             *(
-                {name: dict(sorted(each.items())) for name, each in snapshot_records(state).items()}
+                {
+                    name: dict(sorted(each.items()))
+                    for name, each in records_a_snapshot_must_restore(state).items()
+                }
                 for state in (first, second)
             )
         )
@@ -79,8 +82,8 @@ def first_unequal_state_field(first: State, second: State) -> Unequal:
     return found or Unequal("(the snapshot)", encode_state(first), encode_state(second))
 
 
-def snapshot_records(state: State) -> dict[str, dict[str, Any]]:
-    """Return what a snapshot must restore. Its bytes cannot show a field that the encoder leaves out."""
+def records_a_snapshot_must_restore(state: State) -> dict[str, dict[str, Any]]:
+    """Return the records of `state`, to compare: a snapshot's bytes hide what the encoder omits."""
     return {
         "pods": state.pods,
         "groups": state.groups,
@@ -98,7 +101,7 @@ def snapshot_records(state: State) -> dict[str, dict[str, Any]]:
 
 
 def first_unequal_field(first: object, second: object) -> Unequal | None:
-    """None if both are equal. The order of a mapping counts: it can decide what is chosen."""
+    """Return the first field that differs, or None. Key order counts: it can decide what is chosen."""
     return next(_unequal_fields(first, second, ""), None)
 
 
@@ -122,7 +125,6 @@ def _unequal_fields(first: Any, second: Any, path: str) -> Iterator[Unequal]:
 
 
 def _field_names(value: object) -> tuple[str, ...]:
-    """Return the field names of a Struct or a NamedTuple."""
     return tuple(getattr(value, "__struct_fields__", getattr(value, "_fields", ())))
 
 
@@ -130,24 +132,24 @@ def deep_copy_as_plain_data(state: State) -> object:
     """A deep copy of all that can change in `state`, its indexes too, as plain data."""
     seen: set[int] = set()
 
-    def copied(value: Any) -> object:
+    def copy_value(value: Any) -> object:
         if isinstance(value, tuple):
-            parts = tuple(map(copied, value))
+            parts = tuple(map(copy_value, value))
             return dict(zip(names, parts, strict=True)) if (names := _field_names(value)) else parts
         if isinstance(value, set):
             return frozenset(value)
         if isinstance(value, np.ndarray):
             return value.tolist()
         if isinstance(value, list | deque):
-            return list(map(copied, value))
+            return list(map(copy_value, value))
         if (fields := _mutable_fields(value)) is None:
             return value
         if id(value) in seen:  # an index refers to records, which are in the copy already
             return type(value).__name__
         seen.add(id(value))
-        return {key: copied(part) for key, part in fields.items()}
+        return {key: copy_value(part) for key, part in fields.items()}
 
-    return copied(state)
+    return copy_value(state)
 
 
 def _mutable_fields(value: Any) -> Mapping[Any, Any] | None:

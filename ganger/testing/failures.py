@@ -18,7 +18,7 @@ from ganger.store.chain import EMPTY_HEAD, LogHead
 from ganger.store.files.archive import format_event_line, format_header_line, format_start_lines
 from ganger.testing.differences import Difference
 from ganger.testing.lines import events_of, manifest_in
-from ganger.testing.own_plugins import OwnPlugin, own_plugins
+from ganger.testing.own_plugins import OwnPlugin, unpackaged_plugins_in_log
 from ganger.testing.readable_actions import format_main_fields
 
 FOLDER_VARIABLE: Final = "GANGER_FAILED_LOGS"
@@ -44,7 +44,7 @@ def assert_no_difference(
     __tracebackhide__ = True
     if difference is None:
         return
-    log, own = save_log_to_file(source), list(dict.fromkeys((*plugins, *own_plugins(source))))
+    log, own = save_log_to_file(source), list(dict.fromkeys((*plugins, *unpackaged_plugins_in_log(source))))
     command = _reproduce_command(difference, log, own)
     lines = [
         *difference.lines(),

@@ -14,9 +14,9 @@ from ganger.testing.differences import (
     deep_copy_as_plain_data,
     first_unequal_field,
     first_unequal_state_field,
-    snapshot_records,
+    records_a_snapshot_must_restore,
 )
-from ganger.testing.lines import events_of, first_state
+from ganger.testing.lines import events_of, initial_state_of
 
 PIECE_SIZES: Final = (1, 7, 60)
 """The numbers of events that are folded at once."""
@@ -41,33 +41,33 @@ class _FoldVariant(NamedTuple):
 _ONE_BY_ONE: Final = _FoldVariant("folded once", 1)
 
 
-def fold_difference(source: ReplaySource, pieces: Sequence[int] = PIECE_SIZES) -> Difference | None:
-    """Compares each way with a fold of one event at a time. A later event can hide a difference again."""
-    events, reference = events_of(source), first_state(source)
+def find_fold_nondeterminism(source: ReplaySource, pieces: Sequence[int] = PIECE_SIZES) -> Difference | None:
+    """Compare ways to fold a log after each piece, since a later event can hide a difference again."""
+    events, reference = events_of(source), initial_state_of(source)
     ways = [
         _FoldVariant("folded again", 1),
         *(_FoldVariant(f"folded {size} at once", size) for size in (*pieces, len(events)) if size > 1),
         *(_FoldVariant("through a snapshot", size, _snapshot_round_trip) for size in pieces),
         _FoldVariant("through a fork", max(len(events) // _MAX_FORKS, 1), State.fork),
     ]
-    states = [first_state(source) for _ in ways]
+    states = [initial_state_of(source) for _ in ways]
     for count, event in enumerate(events, 1):
-        expected = _comparable_contents(fold(reference, (event,)))
+        expected = _state_comparison_key(fold(reference, (event,)))
         for index, way in enumerate(ways):
             if count % way.size == 0 or count == len(events):
                 start = (count - 1) // way.size * way.size
                 states[index] = way.fold(states[index], events[start:count])
-                if _comparable_contents(states[index]) != expected:
+                if _state_comparison_key(states[index]) != expected:
                     pair = _earliest_differing_states(source, way, events[:count], start) or (
                         reference,
                         states[index],
                     )
-                    return _state_difference(way, *pair, pieces)
+                    return _unequal_states_difference(way, *pair, pieces)
     return None
 
 
-def _comparable_contents(state: State) -> object:
-    return encode_state(state), snapshot_records(state)
+def _state_comparison_key(state: State) -> object:
+    return encode_state(state), records_a_snapshot_must_restore(state)
 
 
 def _snapshot_round_trip(state: State) -> State:
@@ -80,11 +80,13 @@ def _earliest_differing_states(
     """Both States at the first position after `equal` events that differs; None if that is the last."""
 
     def fold_both_ways(count: int) -> tuple[State, State]:
-        reference, other = (each.fold(first_state(source), events[:count]) for each in (_ONE_BY_ONE, way))
+        reference, other = (
+            each.fold(initial_state_of(source), events[:count]) for each in (_ONE_BY_ONE, way)
+        )
         return reference, other
 
     def states_differ(pair: tuple[State, State]) -> bool:
-        return _comparable_contents(pair[0]) != _comparable_contents(pair[1])
+        return _state_comparison_key(pair[0]) != _state_comparison_key(pair[1])
 
     count = bisect_left(
         range(len(events)), True, lo=equal + 1, key=lambda each: states_differ(fold_both_ways(each))
@@ -92,7 +94,9 @@ def _earliest_differing_states(
     return pair if count < len(events) and states_differ(pair := fold_both_ways(count)) else None
 
 
-def _state_difference(way: _FoldVariant, reference: State, other: State, pieces: Sequence[int]) -> Difference:
+def _unequal_states_difference(
+    way: _FoldVariant, reference: State, other: State, pieces: Sequence[int]
+) -> Difference:
     return Difference(
         "The same events give different States.",
         reference.position,
@@ -102,25 +106,27 @@ def _state_difference(way: _FoldVariant, reference: State, other: State, pieces:
     )
 
 
-def fork_difference(source: ReplaySource) -> Difference | None:
+def find_field_shared_with_fork(source: ReplaySource) -> Difference | None:
     """Finds a field that `State.fork` shares: it changes in one State when the other State gets an event."""
     events = events_of(source)
     size = max(len(events) // _MAX_FORKS, 1)
-    state = first_state(source)
+    state = initial_state_of(source)
     for number, start in enumerate(range(0, len(events), size)):
         # The fork goes on in turns with its origin, and each of both with and without shared Pods.
-        state, found = _fold_beside_fork(state, events[start : start + size], number)
+        state, found = _fold_and_check_fork_isolation(state, events[start : start + size], number)
         if found is not None:
-            state = fold(first_state(source), events[:start])
+            state = fold(initial_state_of(source), events[:start])
             for event in events[start : start + size]:
-                state, earlier = _fold_beside_fork(state, (event,), number)
+                state, earlier = _fold_and_check_fork_isolation(state, (event,), number)
                 if earlier is not None:
                     return earlier
             return found
     return None
 
 
-def _fold_beside_fork(state: State, events: Sequence[Event], turn: int) -> tuple[State, Difference | None]:
+def _fold_and_check_fork_isolation(
+    state: State, events: Sequence[Event], turn: int
+) -> tuple[State, Difference | None]:
     fork = state.fork(share_pods=turn % 4 < 2)
     idle, state = (state, fork) if turn % 2 else (fork, state)
     before = deep_copy_as_plain_data(idle)

@@ -35,7 +35,6 @@ class Lines:
             self.stored.append(StoredEvent(read.position, read.kind, read.at, line, previous))
 
     def beginning(self) -> LogStart | None:
-        """Return the State at which the log begins; None if it begins at position 1."""
         return self._beginning
 
     def events(self) -> Iterator[StoredEvent]:
@@ -43,7 +42,6 @@ class Lines:
         return iter(self.stored)
 
     def attempts(self) -> Iterator[StoredEvent]:
-        """The GroupAttempted events, oldest first."""
         return (event for event in self.stored if event.type == "GroupAttempted")
 
 
@@ -52,7 +50,6 @@ def as_replay_source(log: Log) -> ReplaySource:
 
 
 def events_of(source: ReplaySource) -> list[ev.Event]:
-    """The events of a log, oldest first."""
     return [EVENT_READER.decode_event(each.type, each.line) for each in source.events()]
 
 
@@ -62,7 +59,7 @@ def manifest_in(event: ev.Event, field: str = "object") -> Manifest:
     return msgspec.json.decode(found, type=Manifest) if isinstance(found, msgspec.Raw) else {}
 
 
-def first_state(source: ReplaySource) -> State:
+def initial_state_of(source: ReplaySource) -> State:
     """A new State from before the first event."""
     beginning = source.beginning()
     return State() if beginning is None else decode_state(beginning.state.state)

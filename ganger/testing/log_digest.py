@@ -17,9 +17,9 @@ from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.store.beginnings import LogStart
-from ganger.testing.decisions import decision_to_plain_data, replay_difference
+from ganger.testing.decisions import decision_to_plain_data, find_replay_difference
 from ganger.testing.differences import Difference
-from ganger.testing.lines import Lines, events_of, first_state
+from ganger.testing.lines import Lines, events_of, initial_state_of
 from ganger.testing.own_plugins import OwnPlugin, install_plugins
 
 
@@ -49,7 +49,7 @@ class TaskResult(msgspec.Struct, frozen=True):
 def answer(task: Task) -> TaskResult:
     install_plugins(task.plugins)
     log = Lines(task.lines, task.beginning)
-    state, events, trace = first_state(log), events_of(log), []
+    state, events, trace = initial_state_of(log), events_of(log), []
     size = 1 if task.is_traced else task.size
     for start in range(0, len(events), size):
         fold(state, events[start : start + size])
@@ -62,7 +62,7 @@ def answer(task: Task) -> TaskResult:
     decisions = [
         decision_to_plain_data(decide(state, state.at + second * SECOND)) for second in range(0, 60, 20)
     ]
-    return TaskResult(encode_state(state), decisions, replay_difference(log))
+    return TaskResult(encode_state(state), decisions, find_replay_difference(log))
 
 
 def serve() -> None:

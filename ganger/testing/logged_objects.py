@@ -51,7 +51,7 @@ class LoggedPod:
     def scheduler(self) -> str:
         return str(self.spec.get("schedulerName", DEFAULT_SCHEDULER))
 
-    def read_spec(self, spec: Manifest) -> None:
+    def update_from_spec(self, spec: Manifest) -> None:
         self.spec, self.requests = spec, Counter(pods=1000)
         self.is_simple = not any(map(spec.get, _UNREAD_FIELDS)) and all(
             each.get("operator", "Equal") in ("Equal", "Exists") for each in spec.get("tolerations", ())
@@ -144,7 +144,7 @@ class LoggedObjects:
 
     def _update_pod(self, pod: LoggedPod, manifest: Manifest) -> None:
         if "spec" in manifest:
-            pod.read_spec(manifest["spec"])
+            pod.update_from_spec(manifest["spec"])
             pod.is_deleting |= "deletionTimestamp" in manifest["metadata"]
         status = manifest.get("status", {})
         pod.nominated = status.get("nominatedNodeName", pod.nominated)
@@ -155,7 +155,7 @@ class LoggedObjects:
         # 1. An entity lives as long as it has pending Pods, and its root is the same object.
         before, self.entities = self.entities, {}
         for pod in filter(self.is_pending, self.pods.values()):
-            if (name := self.root_of(pod)) is None:
+            if (name := self.root_entity_of(pod)) is None:
                 continue
             if name not in self.entities:
                 uid = self.groups[name]["metadata"]["uid"] if pod.group else str(pod.arrival)
@@ -167,9 +167,9 @@ class LoggedObjects:
         match payload := event.payload:
             case ev.GroupAttempted() if entity := self.entities.get(payload.entity):
                 entity.snapshot = payload.snapshot
-                self._record_outcome(entity, payload.outcome, payload.at)
+                self._update_backoff_for_outcome(entity, payload.outcome, payload.at)
             case ev.BindingFailed() if entity := self._entity_of_pod(payload.pod):
-                self._record_outcome(entity, "error", event.at)
+                self._update_backoff_for_outcome(entity, "error", event.at)
             case ev.PodBound() | ev.PodAssumed() if entity := self._entity_of_pod(payload.pod):
                 if entity.pods[0].arrival > entity.snapshot and type(payload) is not ev.BindingCompleted:
                     entity.queued_us = entity.pods[0].created_us
@@ -179,9 +179,9 @@ class LoggedObjects:
             entity.queued_us = None
 
     def _entity_of_pod(self, key: str) -> LoggedEntity | None:
-        return self.entities.get(self.root_of(self.pods[key]) or "") if key in self.pods else None
+        return self.entities.get(self.root_entity_of(self.pods[key]) or "") if key in self.pods else None
 
-    def _record_outcome(self, entity: LoggedEntity, outcome: str, at: int) -> None:
+    def _update_backoff_for_outcome(self, entity: LoggedEntity, outcome: str, at: int) -> None:
         if outcome == "scheduled":
             entity.refusals, entity.errors, entity.backoff_us = 0, 0, None
             return
@@ -199,7 +199,7 @@ class LoggedObjects:
 
     # Groups
 
-    def ancestors(self, group: str | None) -> list[str]:
+    def group_and_ancestors(self, group: str | None) -> list[str]:
         """Return `group` and the groups above it, the root last; empty if the tree has no root."""
         chain: list[str] = []
         while group is not None:
@@ -213,14 +213,18 @@ class LoggedObjects:
         name = self.groups[group]["spec"].get("parentCompositePodGroupName")
         return f"CompositePodGroup/{group.split('/')[1]}/{name}" if name else None
 
-    def root_of(self, pod: LoggedPod) -> str | None:
+    def root_entity_of(self, pod: LoggedPod) -> str | None:
         """Return the subject under which `pod` is queued; None if its tree has no root."""
-        return f"Pod/{pod.key}" if pod.group is None else next(reversed(self.ancestors(pod.group)), None)
+        return (
+            f"Pod/{pod.key}"
+            if pod.group is None
+            else next(reversed(self.group_and_ancestors(pod.group)), None)
+        )
 
     def spec_of(self, entity: str) -> Manifest:
         return self.groups[entity]["spec"] if entity in self.groups else self.entities[entity].pods[0].spec
 
-    def minimum(self, group: str) -> int:
+    def min_member_count(self, group: str) -> int:
         gang = self.groups[group]["spec"]["schedulingPolicy"].get("gang", {})
         return int(gang.get("minCount", gang.get("minGroupCount", 1)))
 
@@ -230,7 +234,9 @@ class LoggedObjects:
             pods = (pod for pod in self.pods.values() if pod.group == group)
             return sum(pod.node is not None or (not on_nodes and self.is_pending(pod)) for pod in pods)
         children = (each for each in self.groups if self._parent_of(each) == group)
-        return sum(self.count_members(each, on_nodes=on_nodes) >= self.minimum(each) for each in children)
+        return sum(
+            self.count_members(each, on_nodes=on_nodes) >= self.min_member_count(each) for each in children
+        )
 
     def gate_reason(self, name: str) -> str | None:
         """Return why the entity `name` may not be tried; None if it may."""
@@ -241,11 +247,13 @@ class LoggedObjects:
                 return f"Pod {pod.key} has scheduling gates"
         if all(pod.is_deleting for pod in entity.pods):
             return "all of its pending Pods are being deleted"
-        if name in self.groups and (count := self.count_members(name, on_nodes=False)) < self.minimum(name):
-            return f"it has {count} of the {self.minimum(name)} members that it needs"
+        if name in self.groups and (
+            count := self.count_members(name, on_nodes=False)
+        ) < self.min_member_count(name):
+            return f"it has {count} of the {self.min_member_count(name)} members that it needs"
         return None
 
-    def is_due(self, name: str, now: int) -> bool:
+    def is_due_for_attempt(self, name: str, now: int) -> bool:
         """Return True if the entity is certainly in the active lane: it is new, or its retry is overdue."""
         entity = self.entities[name]
         if self.gate_reason(name) or any(pod.spec.get(each) for pod in entity.pods for each in _CLAIM_FIELDS):
@@ -272,7 +280,7 @@ class LoggedObjects:
             return "the node does not match the Pod's nodeSelector"
         return None
 
-    def requested_and_free(
+    def request_and_free_by_resource(
         self, pod: LoggedPod, node: str, others: Iterable[LoggedPod]
     ) -> Iterator[tuple[str, Fraction, Fraction]]:
         """Yield each resource that limits `pod` on `node`, with the request and what `others` leave free."""
@@ -293,8 +301,11 @@ class LoggedObjects:
         `by_preemption`, the single Pods of a lower priority count as evicted.
         """
         pods = [pod for pod in self.entities[name].pods if not pod.is_deleting]
-        first, groups = pods[0], [each for each in self.groups if self.ancestors(each)[-1:] == [name]]
-        members = [pod for pod in self.pods.values() if self.root_of(pod) == name]
+        first, groups = (
+            pods[0],
+            [each for each in self.groups if self.group_and_ancestors(each)[-1:] == [name]],
+        )
+        members = [pod for pod in self.pods.values() if self.root_entity_of(pod) == name]
         others = [pod for pod in self.pods.values() if pod.node or (pod.nominated and pod not in pods)]
         specs = [*(self.groups[each]["spec"] for each in groups), *(pod.spec for pod in members)]
         if (
@@ -307,8 +318,8 @@ class LoggedObjects:
             or any(pod.node is None and pod.is_deleting for pod in members)
             or len({(priority_in(each), may_preempt(each)) for each in specs}) > 1
             or any(each.get("schedulingConstraints") or each.get("resourceClaims") for each in specs)
-            or any(len(self.ancestors(each)) > 4 for each in groups)
-            or any(self.count_members(each, on_nodes=False) < self.minimum(each) for each in groups)
+            or any(len(self.group_and_ancestors(each)) > 4 for each in groups)
+            or any(self.count_members(each, on_nodes=False) < self.min_member_count(each) for each in groups)
         ):
             return False
         if by_preemption and may_preempt(first.spec) and not any(pod.nominated for pod in pods):
@@ -317,9 +328,9 @@ class LoggedObjects:
             others = [pod for pod in others if pod.key not in victims]
         needed = len(pods)
         if name.startswith("PodGroup/"):
-            needed = max(self.minimum(name) - self.count_members(name, on_nodes=True), 1)
+            needed = max(self.min_member_count(name) - self.count_members(name, on_nodes=True), 1)
         for node in (each for each in self.nodes if not self.node_rejection_reason(first, each)):
-            limits = self.requested_and_free(
+            limits = self.request_and_free_by_resource(
                 first, node, (pod for pod in others if (pod.node or pod.nominated) == node)
             )
             needed -= min((max(free // request, 0) for _, request, free in limits), default=len(pods))

@@ -42,18 +42,18 @@ from ganger.testing.actions import Action, Apply, ConfigureScheduler, Wait, perf
 from ganger.testing.determinism import Processes, assert_deterministic
 from ganger.testing.differences import Difference, Unequal, first_unequal_state_field
 from ganger.testing.failures import DifferenceFound, assert_no_difference, save_log_to_file, steps
-from ganger.testing.folds import fold_difference
+from ganger.testing.folds import find_fold_nondeterminism
 from ganger.testing.lines import events_of
 from ganger.testing.manifests import Manifest
-from ganger.testing.memory_cluster import fresh_attempt, missed_retries
-from ganger.testing.policy import policy_difference
+from ganger.testing.memory_cluster import decide_ignoring_queue_state, entities_with_missed_retry
+from ganger.testing.policy import find_gpu_policy_violation
 from ganger.testing.readable_actions import with_short_repr
 from ganger.testing.rules import RuleCheck
 from ganger.testing.situations import SITUATIONS, Overtake, Restart, Work, situation_steps
 from ganger.testing.strategies import CLASSES, MACHINE_ACTIONS, contests
 from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.cycle_worker import Limits, Worker, bounded_steps
+from ganger.worker.cycle_worker import Limits, Worker, count_steps_until_livelock
 
 _streams = count(1)
 
@@ -148,13 +148,13 @@ class ClusterMachine(RuleBasedStateMachine):
         variants = st.fixed_dictionaries(dict.fromkeys(SITUATIONS, _VARIANTS))
         situations = data.draw(variants, label="situations") if self.asked is MACHINE_ACTIONS else {}
         changes = data.draw(st.lists(MACHINE_CHANGES, min_size=1, max_size=3), label="changes")
-        self._apply_first_contest(contest)
+        self._schedule_initial_scoring_case(contest)
         for situation, variant in situations.items():
-            self._play_situation(situation, variant)
+            self._run_scripted_situation(situation, variant)
         self.act(changes)
 
     @_defer_first_error
-    def _apply_first_contest(self, contest: Action) -> None:
+    def _schedule_initial_scoring_case(self, contest: Action) -> None:
         self.cluster.apply(self.classes)
         contest.on(self)
         self.work_until(0)
@@ -163,10 +163,10 @@ class ClusterMachine(RuleBasedStateMachine):
     @rule(situation=st.sampled_from(list(SITUATIONS)), variant=_VARIANTS)
     def play_a_situation(self, situation: str, variant: int) -> None:
         """Play a situation among the objects, and under the configuration, that the run has made so far."""
-        self._play_situation(situation, variant)
+        self._run_scripted_situation(situation, variant)
 
     @_defer_first_error
-    def _play_situation(self, situation: str, variant: int) -> None:
+    def _run_scripted_situation(self, situation: str, variant: int) -> None:
         for step in situation_steps(situation, variant, self.state.position):
             match step:
                 case Work():
@@ -243,18 +243,18 @@ class ClusterMachine(RuleBasedStateMachine):
         """Another process writes during decision `number` of a run. Then nothing of the run may be in the
         log."""
 
-        def run() -> Iterator[Decision]:
-            for made in count(1):
+        def decisions_with_interruption() -> Iterator[Decision]:
+            for index in count(1):
                 decision = decide(self.state, self.clock.now())
                 if decision is None:
                     return
-                if made == number:
+                if index == number:
                     self._act_in_other_process(action)
                 yield decision
 
         head = self.cluster.log.head()
         try:
-            self.cluster.commit_run(run())
+            self.cluster.commit_run(decisions_with_interruption())
         except PositionConflict:
             what = "The State has kept decisions that were not committed."
             self._assert_equal(what, "position", self.state.position, head.position)
@@ -284,7 +284,7 @@ class ClusterMachine(RuleBasedStateMachine):
     @_defer_first_error
     def work_until(self, seconds: int) -> None:
         """Raises Livelock, as `settle` does, if the worker writes without end."""
-        batches = bounded_steps(self.state)
+        batches = count_steps_until_livelock(self.state)
 
         def count_batch(*_: object) -> None:
             next(batches)
@@ -294,21 +294,21 @@ class ClusterMachine(RuleBasedStateMachine):
             self.worker.advance(self.clock, self.clock.now() + seconds * SECOND)
         finally:
             self.cluster.unlisten(count_batch)
-        self._assert_nothing_is_due()
+        self._assert_no_attempt_is_overdue()
 
     @rule()
     @_defer_first_error
     def settle(self) -> None:
         """Afterwards nothing would happen by time alone."""
         self.worker.settle(self.clock)
-        self._assert_nothing_is_due()
+        self._assert_no_attempt_is_overdue()
 
-    def _assert_nothing_is_due(self) -> None:
+    def _assert_no_attempt_is_overdue(self) -> None:
         if self.cluster.log.position_before_start():
             return  # the rules are computed from the whole log
         self.the_scheduling_rules_pass()
         if self.worker.limits.decisions:
-            assert_no_difference(self._rules.find_untried_entity(self.clock.now()), self._log)
+            assert_no_difference(self._rules.find_overdue_attempt(self.clock.now()), self._log)
 
     @rule(back=st.integers(0, 20))
     @_defer_first_error
@@ -364,8 +364,8 @@ class ClusterMachine(RuleBasedStateMachine):
 
     @invariant()
     def no_retry_is_missed(self) -> None:
-        for entity in missed_retries(self.state, self.clock.now()):
-            made = fresh_attempt(self.state, entity, self.clock.now()).payloads[1]
+        for entity in entities_with_missed_retry(self.state, self.clock.now()):
+            made = decide_ignoring_queue_state(self.state, entity, self.clock.now()).payloads[1]
             unequal = Unequal(f"entities[{entity!r}]", "waits for a change", summarize_event(made, ""))
             what, sides = f"{entity} waits although it could start.", ("in the queue", "in a new attempt")
             command = f"ganger why {entity} -f {{log}}"
@@ -377,10 +377,10 @@ class ClusterMachine(RuleBasedStateMachine):
         """Begin to defer errors: only Hypothesis calls this, and it ends each run with `teardown`."""
         if not self._keeps_errors:
             self._keeps_errors = True
-            vars(self)["teardown"] = partial(self._end_run, self.teardown)
+            vars(self)["teardown"] = partial(self._teardown_with_deferred_error, self.teardown)
         _defer_first_error(RuleBasedStateMachine.check_invariants)(self, *arguments, **options)
 
-    def _end_run(self, teardown: Callable[[], None]) -> None:
+    def _teardown_with_deferred_error(self, teardown: Callable[[], None]) -> None:
         """Call `teardown` as if the step with the first error had raised it just now."""
         error, self._first_error, self._keeps_errors = self._first_error, None, False
         try:
@@ -402,7 +402,7 @@ class ClusterMachine(RuleBasedStateMachine):
         self.settle()
         self.no_retry_is_missed()
         assert_deterministic(self._log, self._processes)
-        assert_no_difference(policy_difference(State(), events_of(self._log)), self._log)
+        assert_no_difference(find_gpu_policy_violation(State(), events_of(self._log)), self._log)
 
     @property
     def _log(self) -> StoredLog:
@@ -424,4 +424,4 @@ class ClusterMachine(RuleBasedStateMachine):
             late = Difference(
                 what, self.state.position, first_unequal_state_field(self.state, other), ("running", side)
             )
-            assert_no_difference(fold_difference(self._log) or late, self._log)
+            assert_no_difference(find_fold_nondeterminism(self._log) or late, self._log)

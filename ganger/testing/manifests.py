@@ -134,7 +134,7 @@ def group_with_pods(
 
 
 def child_composite(name: str, min_groups: int | None, *, parent: str, **spec: Any) -> Manifest:
-    """A composite below another one."""
+    """A CompositePodGroup below the one named `parent`."""
     return composite(name, min_groups, parentCompositePodGroupName=parent, **spec)
 
 

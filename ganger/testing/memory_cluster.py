@@ -20,7 +20,7 @@ from ganger.testing.manifests import Manifest
 from ganger.testing.memory_log import MemoryLog
 from ganger.worker.batch import Batch, RequestOutcome
 from ganger.worker.controllers.manager import ControllerManager
-from ganger.worker.cycle_worker import bounded_steps
+from ganger.worker.cycle_worker import count_steps_until_livelock
 from ganger.worker.kubelet import Kubelet
 from ganger.worker.object_views import as_admission_object, record_of
 
@@ -49,7 +49,6 @@ class MemoryCluster(MemoryLog):
         return self
 
     def manifest_at(self, position: int) -> Manifest:
-        """The manifest in the event at `position`."""
         payload = self.events[position - 1].payload
         assert isinstance(payload, ev.Added | ev.Updated | ev.PodAdded | ev.PodUpdated)
         assert payload.object is not UNSET
@@ -57,7 +56,7 @@ class MemoryCluster(MemoryLog):
         return manifest
 
     def stored(self, kind: str, key: str) -> Manifest | None:
-        """The object as stored; None if it does not exist."""
+        """Return the object's manifest; None if it does not exist."""
         record = record_of(self.state, kind, key)
         return None if record is None else as_admission_object(record, self.manifest_at(record.manifest))
 
@@ -83,7 +82,7 @@ class MemoryCluster(MemoryLog):
         return outcome
 
     def run_kubelet_and_controllers(self) -> "MemoryCluster":
-        steps = bounded_steps(self.state)
+        steps = count_steps_until_livelock(self.state)
         while (due := self.kubelet.next_due(self.state)) is not None and due <= self.now:
             next(steps)
             batch = self._new_batch()
@@ -108,7 +107,7 @@ class MemoryCluster(MemoryLog):
 
     def settle(self) -> "MemoryCluster":
         """Let time pass until nothing more would happen. Raises Livelock if the steps do not end."""
-        steps = bounded_steps(self.state)
+        steps = count_steps_until_livelock(self.state)
         while True:
             next(steps)
             self.run_kubelet_and_controllers()
@@ -134,13 +133,12 @@ class MemoryCluster(MemoryLog):
         )
 
 
-def fresh_attempt(state: State, entity: str, now: int) -> Decision:
-    """The decision for `entity` if it were tried now, whatever its queue state."""
+def decide_ignoring_queue_state(state: State, entity: str, now: int) -> Decision:
     copy = copy_state(state)
     return decide_for(copy, copy.queue.entities[entity], now)
 
 
-def missed_retries(state: State, now: int) -> list[str]:
+def entities_with_missed_retry(state: State, now: int) -> list[str]:
     """The entities that wait for a change although an attempt would bind, nominate or evict a Pod.
 
     There must never be any. For a single Pod, evictions only count on its nominated node. Elsewhere they
@@ -157,7 +155,7 @@ def missed_retries(state: State, now: int) -> list[str]:
         and not state.queue.is_woken(entity)
         and any(
             _shows_missed_retry(state, entity, made)
-            for made in fresh_attempt(state, entity.name, now).payloads[1:]
+            for made in decide_ignoring_queue_state(state, entity.name, now).payloads[1:]
         )
     ]
 

@@ -16,7 +16,7 @@ from ganger.why.explaining.explain import explain, last_attempt_position
 from ganger.why.explaining.question import Binding
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
 from ganger.worker.clocks import VIRTUAL_START_US
-from ganger.worker.cycle_worker import bounded_steps
+from ganger.worker.cycle_worker import count_steps_until_livelock
 
 
 def event_for_manifest(manifest: Manifest, change: str = "Added") -> ev.Payload:
@@ -48,7 +48,6 @@ class MemoryLog:
         return self.append(*map(event_for_manifest, manifests))
 
     def append(self, *payloads: ev.Payload) -> "MemoryLog":
-        """Append `payloads`."""
         first = self.state.position + 1
         events = [ev.Event(first + index, self.now, payload) for index, payload in enumerate(payloads)]
         self.events += events
@@ -62,7 +61,7 @@ class MemoryLog:
 
     def decide(self) -> "MemoryLog":
         """Make all decisions that are due, and append them."""
-        steps = bounded_steps(self.state)
+        steps = count_steps_until_livelock(self.state)
         while (decision := decide(self.state, self.now)) is not None:
             next(steps)
             self.append(*decision.payloads)

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.nodes.plugins.installed import install, installed, set_plugin_loader
 from ganger.replay.replay import ReplaySource
-from ganger.testing.lines import events_of, first_state
+from ganger.testing.lines import events_of, initial_state_of
 from ganger.worker.load_plugins import load_installed_plugin
 
 
@@ -37,9 +37,9 @@ class OwnPlugin(NamedTuple):
         return f"another process cannot import plugin {self.name}: define it at the top of a module"
 
 
-def own_plugins(source: ReplaySource) -> list[OwnPlugin]:
+def unpackaged_plugins_in_log(source: ReplaySource) -> list[OwnPlugin]:
     """The plugins that the log enables, and that no installed package has."""
-    configurations = (first_state(source).config, *(event.payload for event in events_of(source)))
+    configurations = (initial_state_of(source).config, *(event.payload for event in events_of(source)))
     enabled = (each.added_plugins for each in configurations if isinstance(each, SchedulerConfigured))
     names = sorted(set[str]().union(*enabled))
     found = (installed(name) for name in names if load_installed_plugin(name) is None)

@@ -48,16 +48,20 @@ def assert_same_answers(
         for position, each in enumerate((*nodes, *placed), 1)
     ]
     assert_no_difference(
-        plugin_difference(plugin, events, seeds), log_from_events(events), [OwnPlugin.of(plugin)]
+        find_plugin_nondeterminism(plugin, events, seeds), log_from_events(events), [OwnPlugin.of(plugin)]
     )
 
 
-def plugin_difference(plugin: Plugin, events: Sequence[ev.Event], seeds: Sequence[str]) -> Difference | None:
+def find_plugin_nondeterminism(
+    plugin: Plugin, events: Sequence[ev.Event], seeds: Sequence[str]
+) -> Difference | None:
     """The first Pod that `events` add for which `plugin` gives two answers about the Nodes that they add."""
-    nodes = list({key_of(each): each for each in _added_manifests(events, ev.NodeAdded).values()}.values())
-    pods = _added_manifests(events, ev.PodAdded)
-    first = plugin_answers(plugin, nodes, list(pods.values()))
-    for side, others in _repeated_answers(plugin, nodes, list(pods.values()), first, seeds):
+    nodes = list(
+        {key_of(each): each for each in _added_manifests_by_position(events, ev.NodeAdded).values()}.values()
+    )
+    pods = _added_manifests_by_position(events, ev.PodAdded)
+    first = plugin_results_per_pod(plugin, nodes, list(pods.values()))
+    for side, others in _rerun_plugin_in_other_ways(plugin, nodes, list(pods.values()), first, seeds):
         for (position, pod), one, other in zip(pods.items(), first, others, strict=True):
             if unequal := first_unequal_field(one, other):
                 what = f"Plugin {plugin.name} gives two answers for Pod {key_of(pod)}."
@@ -66,33 +70,40 @@ def plugin_difference(plugin: Plugin, events: Sequence[ev.Event], seeds: Sequenc
     return None
 
 
-def _added_manifests(events: Sequence[ev.Event], kind: type[ev.Payload]) -> dict[int, Manifest]:
+def _added_manifests_by_position(events: Sequence[ev.Event], kind: type[ev.Payload]) -> dict[int, Manifest]:
     found = ((event.position, manifest_in(event)) for event in events if isinstance(event.payload, kind))
     return {position: manifest for position, manifest in found if manifest}
 
 
-def _repeated_answers(
+def _rerun_plugin_in_other_ways(
     plugin: Plugin,
     nodes: Sequence[Manifest],
     pods: Sequence[Manifest],
     first: Sequence[PluginAnswer],
     seeds: Sequence[str],
 ) -> Iterator[tuple[str, list[PluginAnswer]]]:
-    yield "asked again", plugin_answers(plugin, nodes, pods)
-    yield "asked in reverse order", plugin_answers(plugin, nodes, pods[::-1])[::-1]
+    yield "asked again", plugin_results_per_pod(plugin, nodes, pods)
+    yield "asked in reverse order", plugin_results_per_pod(plugin, nodes, pods[::-1])[::-1]
     if issubclass(plugin, NodeFilter):
         yield "by rules_out", [each | {"refused": each["rules_out"]} for each in first]
     for seed in seeds:
-        yield f"PYTHONHASHSEED={seed}", _answers_in_subprocess(OwnPlugin.of(plugin), nodes, pods, seed)
+        yield f"PYTHONHASHSEED={seed}", _plugin_results_in_subprocess(OwnPlugin.of(plugin), nodes, pods, seed)
 
 
-def plugin_answers(plugin: Plugin, nodes: Sequence[Manifest], pods: Sequence[Manifest]) -> list[PluginAnswer]:
+def plugin_results_per_pod(
+    plugin: Plugin, nodes: Sequence[Manifest], pods: Sequence[Manifest]
+) -> list[PluginAnswer]:
     """Return the results of a new instance of `plugin` on `nodes`, for each of `pods` in their order."""
     asked, columns = plugin(), NodeColumns(map(node_facts, nodes))
-    return [_answer_for_pod(asked, columns, _pod_shape(pod, labels=plugin.reads_labels)) for pod in pods]
+    return [
+        _plugin_results_for_pod(asked, columns, _pod_as_plugin_input(pod, labels=plugin.reads_labels))
+        for pod in pods
+    ]
 
 
-def _answer_for_pod(plugin: NodeFilter | NodeScore, columns: NodeColumns, shape: PodShape) -> PluginAnswer:
+def _plugin_results_for_pod(
+    plugin: NodeFilter | NodeScore, columns: NodeColumns, shape: PodShape
+) -> PluginAnswer:
     results: PluginAnswer = {}
     if isinstance(plugin, NodeFilter):
         results["rules_out"] = {node.name: bool(plugin.rules_out(node, shape)) for node in columns.facts}
@@ -108,15 +119,14 @@ def _answer_for_pod(plugin: NodeFilter | NodeScore, columns: NodeColumns, shape:
     return results
 
 
-def _pod_shape(pod: Manifest, *, labels: bool) -> PodShape:
-    """The shape of `pod` as a filter sees it."""
+def _pod_as_plugin_input(pod: Manifest, *, labels: bool) -> PodShape:
     metadata = pod["metadata"]
     seen = (pod["spec"], metadata.get("namespace") or "default", metadata.get("labels") or {})
     shape = shape_of(*seen)
     return replace(shape, peer=parse_pod_affinity_view(*seen)) if labels else shape
 
 
-def _answers_in_subprocess(
+def _plugin_results_in_subprocess(
     plugin: OwnPlugin, nodes: Sequence[Manifest], pods: Sequence[Manifest], seed: str
 ) -> list[PluginAnswer]:
     if plugin.import_problem:
@@ -140,7 +150,7 @@ def main() -> None:
     """Answer the task on standard input, for `assert_same_answers`."""
     name, nodes, pods = json.load(sys.stdin)
     with redirect_stdout(sys.stderr):  # a plugin may print
-        found = plugin_answers(resolve_name(name), nodes, pods)
+        found = plugin_results_per_pod(resolve_name(name), nodes, pods)
     json.dump(found, sys.stdout)
 
 

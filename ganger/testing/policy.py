@@ -29,12 +29,12 @@ from ganger.testing.lines import log_from_events
 
 def assert_policy_holds(events: Sequence[ev.Event]) -> None:
     """No Pod takes room that is reserved against it, none is evicted without a rule, and no hold is idle."""
-    if (difference := policy_difference(State(), events)) is not None:
+    if (difference := find_gpu_policy_violation(State(), events)) is not None:
         assert_no_difference(difference, log_from_events(events))
 
 
-def policy_difference(state: State, events: Sequence[ev.Event]) -> Difference | None:
-    """The first of `events` that breaks a promise. They are folded into `state`."""
+def find_gpu_policy_violation(state: State, events: Sequence[ev.Event]) -> Difference | None:
+    """Return the first of `events` that breaks a rule of the policy. They are folded into `state`."""
     priority, against = 0, list[Reservation]()
     for event in events:
         try:
@@ -122,9 +122,9 @@ def _check_eviction_allowed(state: State, evicted: ev.PodEvicted, priority: int)
 
 
 def _check_reservation_is_useful(state: State, reservation: Reservation, now: int) -> None:
-    """Kept room is for a gang that runs or whose job goes on, or a service that lacks Pods.
+    """Raise BrokenRule unless the capacity is for a gang or a job that goes on, or a short service.
 
-    One that holds nodes starts once the others have ended.
+    A gang for which nodes are held must start once the others have ended.
     """
     kind, _, key = reservation.entity.partition("/")
     if reservation.entity in state.gpu.lost_replicas:

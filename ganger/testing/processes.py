@@ -20,7 +20,7 @@ from ganger.testing.failures import REPLAY, assert_no_difference
 from ganger.testing.folds import PIECE_SIZES
 from ganger.testing.lines import Log, as_replay_source
 from ganger.testing.log_digest import Task, TaskResult
-from ganger.testing.own_plugins import own_plugins
+from ganger.testing.own_plugins import unpackaged_plugins_in_log
 
 HASH_SEEDS: Final = ("0", "1", "4711", "random")
 """PYTHONHASHSEED of the processes. The last one is random."""
@@ -69,13 +69,13 @@ class Processes:
         assert_no_difference(self.difference(log), log)
 
     def result_hashes(self, source: ReplaySource) -> list[str]:
-        """A hash of what each process makes of the log."""
-        found = self._run_in_all_processes(_task_for(source))
+        """Return a hash of the State and the decisions that each process computes from the log."""
+        found = self._run_in_all_processes(_replay_task_for(source))
         return [hashlib.sha256(msgspec.msgpack.encode(each)).hexdigest() for each in found]
 
     def difference(self, source: ReplaySource) -> Difference | None:
         """The earliest difference between two processes, or between a process and the log."""
-        task = _task_for(source)
+        task = _replay_task_for(source)
         found = min(
             self._find_differences(task, self._run_in_all_processes(task)),
             key=lambda each: each.position,
@@ -116,7 +116,7 @@ class Processes:
         return at_end[0], at_end[index]
 
     def _run_in_all_processes(self, task: Task) -> list[TaskResult]:
-        """Each process reads the log in pieces of another size."""
+        """Run `task` in each process, which folds the log in pieces of a size of its own."""
         if not self._running:
             raise GangerError("the processes do not run: use them in `with Processes() as processes:`")
         for number, process in enumerate(self._running):
@@ -130,8 +130,8 @@ class Processes:
         return answers
 
 
-def _task_for(source: ReplaySource) -> Task:
-    plugins = own_plugins(source)
+def _replay_task_for(source: ReplaySource) -> Task:
+    plugins = unpackaged_plugins_in_log(source)
     if problem := next((each.import_problem for each in plugins if each.import_problem), None):
         raise GangerError(problem)
     return Task([stored.line for stored in source.events()], source.beginning(), plugins)

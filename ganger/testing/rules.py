@@ -46,10 +46,10 @@ class RuleCheck:
                 return Difference(f"{broken}.", event.position, broken.unequal, _SIDES, "rules")
         return None
 
-    def find_untried_entity(self, now: int) -> Difference | None:
+    def find_overdue_attempt(self, now: int) -> Difference | None:
         """Find an entity that is due at `now`, when the worker has nothing left to do."""
         for name, entity in self._objects.entities.items():
-            if self._objects.is_due(name, now):
+            if self._objects.is_due_for_attempt(name, now):
                 why = "it is not gated" if entity.backoff_us is None else "a change could help it"
                 what = f"{name} is not tried at {rfc3339(now)}, although {why} and it is not in backoff."
                 unequal = Unequal("its next attempt", "none is due", "at once")
@@ -61,33 +61,35 @@ class RuleCheck:
         match payload:
             case ev.GroupAttempted():
                 self._attempt, self._bound = payload, []
-                self._check_unchanged(payload.entity, "Scheduler", *(each.group for each in payload.groups))
+                self._check_unchanged_since_snapshot(
+                    payload.entity, "Scheduler", *(each.group for each in payload.groups)
+                )
                 is_late = payload.snapshot < len(self.events)
                 then = LoggedObjects(self.events[: payload.snapshot]) if is_late else self._objects
                 _check_gate_and_backoff(then, payload)
                 _check_queue_order(then, payload)
                 _check_refusal_is_justified(then, payload)
             case ev.PodBound() | ev.PodAssumed() if type(payload) in _BINDINGS:
-                self._check_unchanged(f"Pod/{payload.pod}", f"Node/{payload.node}")
+                self._check_unchanged_since_snapshot(f"Pod/{payload.pod}", f"Node/{payload.node}")
                 _check_binding(self._objects, payload.pod, payload.node)
                 self._bound.append(payload.pod)
             case ev.PodEvicted():
-                self._check_unchanged(f"Pod/{payload.pod}")
-                _check_victim(self._objects, payload)
+                self._check_unchanged_since_snapshot(f"Pod/{payload.pod}")
+                _check_preemption_victim(self._objects, payload)
             case _:
                 pass
 
-    def _check_unchanged(self, *subjects: str) -> None:
+    def _check_unchanged_since_snapshot(self, *subjects: str) -> None:
         """Check that no event between the snapshot and the commit of the decision is about `subjects`."""
         if (attempt := self._attempt) is None:
             return
         for event in takewhile(lambda each: each.payload is not attempt, self.events[attempt.snapshot :]):
-            if (changed := _changed_subject(event.payload)) in subjects:
+            if (changed := _object_changed_by_event(event.payload)) in subjects:
                 what = f"The decision for {attempt.entity} is committed, although {changed} has changed since"
                 raise BrokenRule(what, "snapshot", attempt.snapshot, f"at least {event.position}")
 
 
-def _changed_subject(payload: ev.Payload) -> str | None:
+def _object_changed_by_event(payload: ev.Payload) -> str | None:
     match payload:
         case ev.SchedulerConfigured():
             return "Scheduler"
@@ -125,7 +127,7 @@ def _check_queue_order(objects: LoggedObjects, attempt: ev.GroupAttempted) -> No
             and other.queued_us is not None
             and (other.queued_us, other.pods[0].arrival) < (own.queued_us, own.pods[0].arrival)
         )
-        if (lead > 0 or (lead == 0 and is_older)) and objects.is_due(name, attempt.at):
+        if (lead > 0 or (lead == 0 and is_older)) and objects.is_due_for_attempt(name, attempt.at):
             why = "has a higher priority" if lead else "has the same priority and was queued earlier"
             what = f"{attempt.entity} is tried before {name}, which {why}"
             raise BrokenRule(what, "entity", attempt.entity, name)
@@ -147,7 +149,7 @@ def _check_binding(objects: LoggedObjects, key: str, node: str) -> None:
     if obstacle := objects.node_rejection_reason(pod, node):
         raise BrokenRule(f"Pod {key} is bound to {node}, although {obstacle}", "node", node, "another node")
     others = (each for each in objects.pods.values() if each.node == node)
-    for resource, request, free in objects.requested_and_free(pod, node, others):
+    for resource, request, free in objects.request_and_free_by_resource(pod, node, others):
         if request > free:
             what = f"Pod {key} overbooks the node {node}"
             raise BrokenRule(what, f"the free {resource}", f"{float(free):g}", f"at least {float(request):g}")
@@ -157,10 +159,12 @@ def _check_minimum_and_topology(objects: LoggedObjects, bound: Sequence[str]) ->
     """Check that each group above the `bound` Pods has its minimum on nodes, in one domain; leaves first."""
     nodes_by_group: dict[str, list[str]] = {}
     for pod in map(objects.pods.__getitem__, bound):
-        for group in objects.ancestors(pod.group):
+        for group in objects.group_and_ancestors(pod.group):
             nodes_by_group.setdefault(group, []).append(str(pod.node))
-    for group, nodes in sorted(nodes_by_group.items(), key=lambda each: -len(objects.ancestors(each[0]))):
-        count, minimum = objects.count_members(group, on_nodes=True), objects.minimum(group)
+    for group, nodes in sorted(
+        nodes_by_group.items(), key=lambda each: -len(objects.group_and_ancestors(each[0]))
+    ):
+        count, minimum = objects.count_members(group, on_nodes=True), objects.min_member_count(group)
         if count < minimum:
             field, members = (
                 ("minCount", "Pods") if group.startswith("PodGroup/") else ("minGroupCount", "groups")
@@ -174,7 +178,7 @@ def _check_minimum_and_topology(objects: LoggedObjects, bound: Sequence[str]) ->
                 raise BrokenRule(f"{group} is not bound in one topology domain", key, domains, "one value")
 
 
-def _check_victim(objects: LoggedObjects, evicted: ev.PodEvicted) -> None:
+def _check_preemption_victim(objects: LoggedObjects, evicted: ev.PodEvicted) -> None:
     """Check the priorities. `policy.py` checks the Pods that the policy `gpu` releases."""
     victim, preemptor = objects.pods.get(evicted.pod), objects.spec_of(evicted.preemptor)
     what = f"Pod {evicted.pod} is evicted for {evicted.preemptor}"
@@ -184,7 +188,7 @@ def _check_victim(objects: LoggedObjects, evicted: ev.PodEvicted) -> None:
         return
     if not may_preempt(preemptor):
         raise BrokenRule(f"{what}, which never preempts", "preemptionPolicy", "Never", "PreemptLowerPriority")
-    root = objects.root_of(victim)
+    root = objects.root_entity_of(victim)
     priority = priority_in(objects.spec_of(root) if root in objects.groups else victim.spec)
     if root is not None and priority >= priority_in(preemptor):
         most = f"at most {priority_in(preemptor) - 1}"

@@ -86,7 +86,7 @@ def _random_composite_group(random: Random) -> Manifest:
 
 
 def _random_group_options(random: Random) -> Manifest:
-    """Topology constraint and disruption mode of a group."""
+    """Return a random topology constraint and disruption mode, as fields of a group's spec."""
     bounds: Manifest = {}
     if random.random() < 0.2:
         bounds["schedulingConstraints"] = {"topology": [{"key": ZONE}]}
@@ -298,7 +298,7 @@ def any_actions() -> st.SearchStrategy[Action]:
     return _ANY_ACTIONS
 
 
-def waits() -> st.SearchStrategy[Wait]:
+def wait_steps() -> st.SearchStrategy[Wait]:
     """Return a strategy for steps that advance the clock by up to a minute, and run some cycles."""
     return _WAITS
 

@@ -65,7 +65,7 @@ def job_differences(
         by_job.setdefault(job_of[each.entity], []).append(each)
     drained = Counter(each.job for each in evicted)
     lost = Counter(each.job for each in evicted if not each.replaced)
-    displaced = [each for each in waiting.entities(()) if job_of.get(each) in drained]
+    displaced = [each for each in waiting.waiting_subjects_except(()) if job_of.get(each) in drained]
     causes = waiting.group_by_cause(displaced, job_of, merge=False)
     because = {job: each.because for each in causes for job in each.jobs}
     for job, of_job in sorted(by_job.items()):
@@ -75,7 +75,7 @@ def job_differences(
         new = [node for each in after for pod, node in each.nodes.items() if old.get(pod) != node]
         yield JobDifference(
             job=job,
-            effect=_classify_effect(before, after, has_moved=bool(new), has_lost=job in lost),
+            effect=_classify_job_effect(before, after, has_moved=bool(new), has_lost=job in lost),
             entities=tuple(each.entity for each in of_job),
             evicted=drained[job],
             lost=lost[job],
@@ -86,7 +86,7 @@ def job_differences(
         )
 
 
-def _classify_effect(
+def _classify_job_effect(
     before: Sequence[EntityOutcome], after: Sequence[EntityOutcome], *, has_moved: bool, has_lost: bool
 ) -> JobEffect:
     had, has = (sum(len(each.nodes) - len(each.orphaned) for each in side) for side in (before, after))

@@ -1,4 +1,4 @@
-"""Applies the PodGroup of another system to a fork."""
+"""Applies a PodGroup of Volcano, KAI or scheduler-plugins to a fork."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -15,7 +15,6 @@ from ganger.worker.cluster import Cluster
 
 
 def is_third_party_pod_group(manifest: Mapping[str, Any]) -> bool:
-    """Return True if `manifest` is a PodGroup of Volcano, KAI or scheduler-plugins."""
     adapter = adapter_for_kind(str(manifest.get("apiVersion")).rpartition("/")[0], str(manifest.get("kind")))
     return adapter is not None and not isinstance(adapter, Kueue)
 

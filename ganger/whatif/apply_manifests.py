@@ -25,7 +25,7 @@ from ganger.domain.workloads.validation.manifest_faults import raise_if_invalid,
 from ganger.domain.workloads.validation.updates import validate_update
 from ganger.whatif.applied_gangs import apply_pod_group, is_third_party_pod_group
 from ganger.whatif.manifest_checks import validate_submitted_manifest
-from ganger.whatif.unknown_kinds import is_unknown_job
+from ganger.whatif.unknown_kinds import is_job_of_unknown_kind
 from ganger.why.trial.editing import events_for_read_only_edit, read_only_kind_of_manifest, ref_from_manifest
 from ganger.why.trial.trial import Trial
 from ganger.worker.batch import RequestOutcome
@@ -47,7 +47,7 @@ def apply_to_fork(
     named = [
         _with_generated_name(cluster.state, each, numbers)
         for each in manifests
-        if not is_unknown_job(each, readers)
+        if not is_job_of_unknown_kind(each, readers)
     ]
     for manifest in named:
         validate_submitted_manifest(manifest, readers, is_accepted=_subject_of(manifest) in accepted)
@@ -76,7 +76,7 @@ def _subject_of(manifest: dict[str, Any]) -> str:
 
 
 def _with_generated_name(state: State, manifest: dict[str, Any], numbers: Iterator[int]) -> dict[str, Any]:
-    """`manifest` with a free name for its `generateName`. The same change gets the same names."""
+    """Return `manifest` with a free name for its `generateName`. The same change gets the same names."""
     metadata = manifest.get("metadata")
     if not isinstance(metadata, dict) or metadata.get("name"):
         return manifest
@@ -92,14 +92,18 @@ def _with_generated_name(state: State, manifest: dict[str, Any], numbers: Iterat
 
 def _validate_namespaces(state: State, manifests: Sequence[dict[str, Any]]) -> None:
     """Raise BadRequest for a job or a Pod in a namespace that the cluster is known to lack."""
-    known = set(state.other_objects.get(NAMESPACE.name, ()))
-    if not known or not has_listed_all(state, NAMESPACE) or lacks_other_namespaces(state, for_certain=True):
+    namespaces = set(state.other_objects.get(NAMESPACE.name, ()))
+    if (
+        not namespaces
+        or not has_listed_all(state, NAMESPACE)
+        or lacks_other_namespaces(state, for_certain=True)
+    ):
         return
-    known.update(manifest_name(each) for each in manifests if each.get("kind") == NAMESPACE.name)
+    namespaces.update(manifest_name(each) for each in manifests if each.get("kind") == NAMESPACE.name)
     for each in manifests:
         if (
             qualified_kind(each) in (POD.name, *readers_in(state))
-            and (namespace := _namespace_of(each)) not in known
+            and (namespace := _namespace_of(each)) not in namespaces
         ):
             raise_if_invalid(
                 each, [faults.invalid("metadata.namespace", namespace, "the Namespace does not exist")]

@@ -57,11 +57,11 @@ def simulate_job_controller(
         groups.append({**group, "spec": {**group["spec"], "priority": pods[0]["spec"]["priority"]}})
         pods = [{**pod, "spec": {**pod["spec"], **own.pod_spec}} for pod in pods]
     before = [each for each in planned.events if not isinstance(each, PodAdded)]
-    found = objects_for_pods(case, job, pods, needed, before=before, groups=groups)
+    found = creation_events_for_pods(case, job, pods, needed, before=before, groups=groups)
     return found._replace(doubt=planned.reason or found.doubt)
 
 
-def objects_for_pods(
+def creation_events_for_pods(
     case: Case,
     job: Mapping[str, Any],
     pods: Sequence[Manifest],
@@ -70,7 +70,7 @@ def objects_for_pods(
     before: Sequence[Payload] = (),
     groups: Sequence[Manifest] = (),
 ) -> ControllerObjects:
-    """The events `before`, and then those of `groups`, of the group that a scheduler adds, and of `pods`."""
+    """Return the events `before`, then those that create `groups`, a gang system's group, and `pods`."""
     state, owners = case.state, [] if case.ref.kind == POD.name else [job]
     if state.observed is None:  # no other scheduler runs in a simulated cluster
         return ControllerObjects([*before, *observed_events_for(case.trial(), [*groups, *pods], owners)])
@@ -87,17 +87,17 @@ def objects_for_pods(
         events = [*before, *observed_events_for(case.trial(), [*groups, *objects, *gang.pods], owners)]
         if is_checked:
             after = case.in_trial_state(case.trial().apply_events(events))
-            findings = [each for each in findings_of(after) if _affects_queue_or_scheduling(each)]
+            findings = [each for each in findings_of(after) if _may_block_queue_or_scheduling(each)]
             if any(each.needs_change for each in findings):
                 return ControllerObjects((), gang.doubt, findings, after)
     return ControllerObjects(events, gang.doubt, findings)
 
 
-def blocks_or_is_unknown(finding: Finding) -> bool:
+def needs_change_or_is_unknown(finding: Finding) -> bool:
     """Return True if `finding` needs a change or is "cannot tell". False for "no cause was found"."""
-    is_told = finding.needs_change or finding.status is Effect.UNKNOWN
-    return is_told and finding.topic is not Topic.NO_CAUSE
+    may_block = finding.needs_change or finding.status is Effect.UNKNOWN
+    return may_block and finding.topic is not Topic.NO_CAUSE
 
 
-def _affects_queue_or_scheduling(finding: Finding) -> bool:
-    return finding.stage in (Stage.QUEUE, Stage.SCHEDULING) and blocks_or_is_unknown(finding)
+def _may_block_queue_or_scheduling(finding: Finding) -> bool:
+    return finding.stage in (Stage.QUEUE, Stage.SCHEDULING) and needs_change_or_is_unknown(finding)

@@ -19,8 +19,8 @@ from ganger.worker.cluster import Cluster
 
 
 def parse_kind_to_delete(word: str) -> Kind:
-    """One of ganger's own kinds, or else a kind of job that is called `word`. The cluster may know it."""
-    return find_kind(word) or _kind_of_job(word)
+    """Return the built-in kind named `word`, or else a job kind of that name, which the cluster may know."""
+    return find_kind(word) or _ad_hoc_job_kind(word)
 
 
 def delete_from_fork(cluster: Cluster, targets: Iterable[tuple[Kind, str]]) -> list[RequestOutcome]:
@@ -50,7 +50,7 @@ def _delete_jobs(cluster: Cluster, jobs: Iterable[Ref]) -> list[RequestOutcome]:
     gone = {case.ref: payloads for case in cases if (payloads := list(_deletion_events(case)))}
     if gone:
         cluster.append(list(dict.fromkeys(chain.from_iterable(gone.values()))), actor=USER)
-    return [RequestOutcome(_kind_of_job(ref.kind), ref.key, "deleted", None) for ref in gone]
+    return [RequestOutcome(_ad_hoc_job_kind(ref.kind), ref.key, "deleted", None) for ref in gone]
 
 
 def _deletion_events(case: Case) -> Iterator[Payload]:
@@ -62,5 +62,5 @@ def _deletion_events(case: Case) -> Iterator[Payload]:
         yield ObjectGone(key=key, kind=KUEUE_WORKLOAD.name, uid=metadata.get("uid", ""))
 
 
-def _kind_of_job(name: str) -> Kind:
+def _ad_hoc_job_kind(name: str) -> Kind:
     return Kind(name=name, versions=(), plural=name.lower())

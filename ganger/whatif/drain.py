@@ -86,7 +86,7 @@ class Drain:
         return any(self._evictable_pods())
 
     def evict_allowed_pods(self) -> bool:
-        """Make all evictions that are granted now; False if there is none."""
+        """Evict all Pods that their budgets allow now; return False if there is none."""
         pods, cluster = list(self._evictable_pods()), self._fork.cluster
         if not pods:
             return False
@@ -197,7 +197,7 @@ def replacement_pod_event(
     group: str | None = None,
     node: str | None = None,
 ) -> PodAdded:
-    """A new Pod of the same template as the Pod `manifest`. It waits for the scheduler, or is on `node`."""
+    """Return the event that adds a copy of the Pod `manifest`: pending, or bound to `node`."""
     metadata = {field: value for field, value in manifest["metadata"].items() if field in _TEMPLATE_METADATA}
     metadata |= {"name": name, "uid": uid, "creationTimestamp": rfc3339(now)}
     spec = {field: value for field, value in manifest["spec"].items() if field != "nodeName"}
@@ -213,18 +213,18 @@ def _controller_reference(metadata: Mapping[str, Any]) -> Mapping[str, Any] | No
 
 
 def _budget_covers_pod(budget: DisruptionBudget, pod: Pod) -> bool:
-    """For an eviction, unlike a preemption, an empty selector covers the whole namespace."""
+    """Return True if `budget` selects `pod`. Unlike in preemption, an empty selector selects all."""
     if budget.selector is None or pod.namespace != budget.namespace:
         return False
     return selects_labels(budget.selector, dict(pod.labels))
 
 
-def _covered_pods(budget: DisruptionBudget, state: State) -> list[Pod]:
+def _pods_covered_by_budget(budget: DisruptionBudget, state: State) -> list[Pod]:
     return [pod for pod in state.pods.values() if _budget_covers_pod(budget, pod) and not pod.terminal]
 
 
 def _healthy_pod_count(budget: DisruptionBudget, state: State) -> int:
-    return budget_status_from_expected_pods(budget, _covered_pods(budget, state)).healthy
+    return budget_status_from_expected_pods(budget, _pods_covered_by_budget(budget, state)).healthy
 
 
 def _required_healthy_pods(fork: Fork, before: State, budget: DisruptionBudget) -> int:
@@ -233,7 +233,7 @@ def _required_healthy_pods(fork: Fork, before: State, budget: DisruptionBudget) 
     Its status also knows which Pods are not ready, so that decides, unless the change has edited the budget.
     """
     if budget.observed is None or before.budgets.get(budget.key) != budget:
-        return budget_status_from_expected_pods(budget, _covered_pods(budget, fork.state)).desired
+        return budget_status_from_expected_pods(budget, _pods_covered_by_budget(budget, fork.state)).desired
     status = (fork.cluster.new_batch().get("PodDisruptionBudget", budget.key) or {}).get("status") or {}
     lacking = max(0, status.get("desiredHealthy", 0) - status.get("currentHealthy", 0))
     return _healthy_pod_count(budget, before) - (budget.observed.allowed or -lacking)
@@ -250,8 +250,8 @@ class TaintEviction(WhatIfPart, frozen=True, kw_only=True):
     pods: tuple[str, ...]
 
 
-def taint_evictions(before: State, after: State, nodes: Iterable[str]) -> Iterator[TaintEviction]:
-    """The evictions for taints that `nodes` have in `after` but not in `before`."""
+def evictions_by_new_taints(before: State, after: State, nodes: Iterable[str]) -> Iterator[TaintEviction]:
+    """Yield the Pods that do not tolerate a NoExecute taint that is new in `after`, by node and taint."""
     for node in nodes:
         old = before.nodes.facts(node).taints if node in before.nodes else ()
         for taint in after.nodes.facts(node).taints:

@@ -22,7 +22,7 @@ class BelowMinimum(WhatIfPart, frozen=True, kw_only=True):
     left: int
 
 
-def gangs_below_minimum(without: State, changed: State) -> Iterator[BelowMinimum]:
+def gangs_dropped_below_minimum(without: State, changed: State) -> Iterator[BelowMinimum]:
     """The gangs that have their minimum in `without`, but not in `changed`, by name."""
     before, after = _MemberCounts(without), _MemberCounts(changed)
     for kind in (COMPOSITE, POD_GROUP):

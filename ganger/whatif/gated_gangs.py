@@ -35,15 +35,15 @@ class HeldOutcome(WhatIfPart, frozen=True, kw_only=True):
 
 def gated_gang_outcomes(without: Fork, changed: Fork, judged: Container[str] = ()) -> Iterator[HeldOutcome]:
     """Yield the gangs that are gated in both forks, by name, except those whose admission is `judged`."""
-    held = (
+    gated = (
         gang
         for gang in gated_gangs(changed.cluster, changed.state)
         if without.state.group_of(gang.group.subject) is not None and gang.group.subject not in judged
     )
-    for gang in islice(held, _MAX_GANGS):
+    for gang in islice(gated, _MAX_GANGS):
         subject = gang.group.subject
-        room_without, unknown_without = _describe_room(without, subject)
-        room, unknown = _describe_room(changed, subject)
+        room_without, unknown_without = _room_and_doubt_texts(without, subject)
+        room, unknown = _room_and_doubt_texts(changed, subject)
         yield HeldOutcome(
             group=subject,
             system=gang.system.system,
@@ -54,7 +54,7 @@ def gated_gang_outcomes(without: Fork, changed: Fork, judged: Container[str] = (
         )
 
 
-def _describe_room(fork: Fork, subject: str) -> tuple[str, str]:
+def _room_and_doubt_texts(fork: Fork, subject: str) -> tuple[str, str]:
     """Return two texts: where the group's Pods fit, and why that is unknown. Each may be empty."""
     group = fork.state.group_of(subject)
     assert group is not None

@@ -18,7 +18,7 @@ from ganger.domain.workloads.read_kinds.kueue import KUEUE_GROUP
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
 from ganger.whatif.kueue_cycles import case_in_fork, has_quota_reserved, simulate_kueue_cycles
-from ganger.whatif.submissions import QueueAnswer, Submission, job_manifests_among, submit_job
+from ganger.whatif.submissions import KueueAdmissionDecision, Submission, job_manifests_among, submit_job
 from ganger.worker.batch import RequestOutcome
 
 
@@ -67,12 +67,14 @@ class AdmissionComparison:
         self._submissions: dict[str, Submission] = {}
 
     @staticmethod
-    def is_needed(changed: Fork, outcomes: Sequence[RequestOutcome]) -> bool:
-        """Whether there is anything for Kueue to decide."""
+    def is_kueue_involved(changed: Fork, outcomes: Sequence[RequestOutcome]) -> bool:
         return has_cluster_queues(changed.state) or any(each.kind.group == KUEUE_GROUP for each in outcomes)
 
     def evict_and_admit(self) -> dict[Ref, Submission | None]:
-        """Evict and admit. Returns the jobs on which no controller may act; None for those not looked at."""
+        """Carry out in the changed fork the evictions and admissions that differ between the forks.
+
+        Returns the jobs on which no controller may act; None for those not looked at.
+        """
         turns, fork = self._turns, self._changed
         pods = [
             pod for key in self._differing if key in turns.evicted for pod in _member_pods(fork.state, key)
@@ -86,19 +88,17 @@ class AdmissionComparison:
             if (ref := self._job_ref(key)) is not None and (
                 key in turns.admitted or key not in turns.evicted
             ):
-                answer = self._queue_answer(key, is_held=key in with_quota)
+                answer = self._admission_decision(key, has_quota=key in with_quota)
                 self._submissions[key] = submit_job(
                     self._without, fork, ref, answer, written=self._written.get(ref)
                 )
         settled = (key for key in turns.jobs if key not in with_quota or key in self._submissions)
         return {turns.jobs[key]: self._submissions.get(key) for key in settled}
 
-    def differing_groups(self) -> set[str]:
-        """The groups of the Workloads with which Kueue does something else."""
+    def groups_with_changed_decision(self) -> set[str]:
         return {f"{POD_GROUP}/{key}" for key in self._differing}
 
     def jobs_still_without_quota(self) -> Iterator[Ref]:
-        """The jobs that get no quota with the change, as without it."""
         turns = self._turns
         for key, each in sorted(turns.objects.workloads.items()):
             is_out = each.finished or each.reservation or key in turns.admitted or key in self._differing
@@ -139,12 +139,14 @@ class AdmissionComparison:
         group = Ref.parse(f"{POD_GROUP}/{key}") if key in self._changed.state.groups else None
         return self._turns.jobs.get(key) or group
 
-    def _queue_answer(self, key: str, *, is_held: bool) -> QueueAnswer:
+    def _admission_decision(self, key: str, *, has_quota: bool) -> KueueAdmissionDecision:
         turns = self._turns
         if (granted := turns.admitted.get(key)) is None:
-            return QueueAnswer(is_held, doubt=turns.unknown.get(key, ""))
+            return KueueAdmissionDecision(has_quota, doubt=turns.unknown.get(key, ""))
         if granted.checks:
-            return QueueAnswer(False, doubt=f"it gets quota, and waits for {', '.join(granted.checks)}")
+            return KueueAdmissionDecision(
+                False, doubt=f"it gets quota, and waits for {', '.join(granted.checks)}"
+            )
         job = case_in_fork(self._changed, turns.jobs[key]).job if key in turns.jobs else None
         facts = job.parts[0].facts if job and job.parts else None
         job_roles = {role.name.lower(): role for role in (facts.roles if facts else ()) if role.template}
@@ -155,7 +157,9 @@ class AdmissionComparison:
             else PodRole(name, count, {"spec": self._stored[key].specs[name]})
             for name, count in ({} if is_gated else granted.counts).items()
         ]
-        return QueueAnswer(True, roles, turns.flavor_placings(key), sum(granted.counts.values()))
+        return KueueAdmissionDecision(
+            True, roles, turns.flavor_additions_by_pod_set(key), sum(granted.counts.values())
+        )
 
 
 def _member_pods(state: State, key: str) -> list[Pod]:

@@ -39,8 +39,8 @@ class KueueDecisions(NamedTuple):
         granted = got and (got.cluster_queue, got.flavors, got.counts, got.victims, got.checks)
         return granted, lost, self.unknown.get(key)
 
-    def flavor_placings(self, key: str) -> dict[str, QueueAdditions]:
-        """What the flavors of an admitted Workload add to its Pods, by pod set."""
+    def flavor_additions_by_pod_set(self, key: str) -> dict[str, QueueAdditions]:
+        """Return the node labels and tolerations that an admitted Workload's flavors add to its Pods."""
         placings = {}
         for name, chosen in self.admitted[key].flavors.items():
             flavors = [self.objects.flavors[each] for each in sorted(set(chosen.values()))]
@@ -52,12 +52,11 @@ class KueueDecisions(NamedTuple):
 
 
 def case_in_fork(fork: Fork, ref: Ref) -> Case:
-    """Return the Case of `ref` in the current state of `fork`."""
     return Case(fork.cluster, fork.state, fork.clock.now(), ref, forked_at=fork.branch.base.position)
 
 
-def case_with_original(without: Fork, case: Case) -> Case:
-    """`case` with its `original` in the fork `without` the change. A new Pod or group has none."""
+def with_case_before_change(without: Fork, case: Case) -> Case:
+    """Return `case` with the same job in the unchanged fork as `original`. A new Pod or group has none."""
     ref = case.ref
     if ref.kind in SCHEDULED_KINDS and record_of(without.state, ref.kind, ref.key) is None:
         return case
@@ -69,7 +68,7 @@ def simulate_kueue_cycles(fork: Fork, edited: Collection[Ref] = ()) -> KueueDeci
     state, reading = fork.state, kueue_reading(fork.state)
     workloads, jobs = dict(reading.objects.workloads), {}
     stops = {key: reading.extra_admission_stops(each) for key, each in workloads.items() if not each.finished}
-    for ref, uid, body in _job_objects(fork):
+    for ref, uid, body in _job_refs_uids_and_bodies(fork):
         if (stored := reading.owned.get(uid)) is not None and ref not in edited:
             jobs[stored.workload.key] = ref
         elif ref in edited or (QUEUE_LABEL.encode() in body and b'"ownerReferences"' not in body):
@@ -83,7 +82,7 @@ def simulate_kueue_cycles(fork: Fork, edited: Collection[Ref] = ()) -> KueueDeci
     taking_part = {key: each for key, each in workloads.items() if key not in waiting}
     settled = run_until_settled(replace(objects, workloads=taking_part), TopologyRoom(state).fits)
     unknown = {
-        key: "; ".join(map(_describe_unknown_stop, found))
+        key: "; ".join(map(_describe_why_undecided, found))
         for key, found in {**settled.unknown, **waiting}.items()
         if all(each.cannot_tell for each in found)
     }
@@ -99,13 +98,13 @@ def has_quota_reserved(workload: KueueWorkload | None) -> bool:
     return workload is not None and workload.reservation is not None and not workload.evicted
 
 
-def _job_objects(fork: Fork) -> Iterator[tuple[Ref, str, bytes]]:
+def _job_refs_uids_and_bodies(fork: Fork) -> Iterator[tuple[Ref, str, bytes]]:
     for kind, reader in readers_in(fork.state).items():
         for key, each in sorted(fork.state.read_objects.get(kind, {}).items()):
             yield Ref.parse(f"{reader.declared.kind.name}/{key}"), each.uid, each.body
 
 
-def _describe_unknown_stop(stop: QueueStop) -> str:
+def _describe_why_undecided(stop: QueueStop) -> str:
     named = f"{stop.kind} {stop.name}"
     match stop.cause:
         case "unread":

@@ -1,4 +1,4 @@
-"""What an observed cluster does to the new jobs and single Pods of a change, before anything is scheduled.
+"""Simulates the admission of a change's new jobs and single Pods in an observed cluster.
 
 Its API server completes or refuses the Pods, Kueue's webhooks put them into a queue, and groups are made.
 """
@@ -26,7 +26,7 @@ from ganger.domain.workloads.jobs.reader import JobPart, PodRole
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.queues.kueue.reading import has_cluster_queues
 from ganger.domain.workloads.validation.manifest_faults import raise_if_invalid
-from ganger.whatif.controller_objects import blocks_or_is_unknown, objects_for_pods
+from ganger.whatif.controller_objects import creation_events_for_pods, needs_change_or_is_unknown
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.kueue_cycles import case_in_fork
 from ganger.whatif.submissions import Submission
@@ -72,13 +72,13 @@ def admit_new_objects(
         # They come again, in turn.
         changed.cluster.append([_pod_deleted_event(each) for each in checked], actor=USER)
     gated: list[Manifest] = []
-    found = [
+    submissions = [
         _admit_pod(without, changed, pod, gated.append, passed_dry_run(_pod_ref(pod)))
         for pod in pods[:MAX_SINGLE_PODS]
     ]
     doubts = dict(_add_pods_with_workloads(changed, gated))
     return [
-        *(each._replace(not_judged=doubts.get(each.ref, each.not_judged)) for each in found),
+        *(each._replace(not_judged=doubts.get(each.ref, each.not_judged)) for each in submissions),
         *(
             Submission(_pod_ref(pod), (), 1, f"only {MAX_SINGLE_PODS} single Pods are checked")
             for pod in pods[MAX_SINGLE_PODS:]
@@ -131,27 +131,27 @@ def _admit_pod(
     if kueue.queue_name_of(pod) and has_cluster_queues(state):
         gate(kueue.with_admission_gate(pod))
         return Submission(ref, (), 1, "", assumed=assumed)
-    made = objects_for_pods(case, pod, [pod], 1)
-    findings = made.findings
-    if made.blocked is None:
+    created = creation_events_for_pods(case, pod, [pod], 1)
+    findings = created.findings
+    if created.blocked is None:
         planned = PlannedClaims(case.trial(), ref.namespace, pod["spec"]).events_for_pod(
             pod["metadata"], {}, None
         )
         claims = [each for each in planned if isinstance(each, PersistentVolumeClaimAdded)]
-        fork.cluster.append([*claims, *made.events], actor=USER)  # the next Pod finds their quota used
+        fork.cluster.append([*claims, *created.events], actor=USER)  # the next Pod finds their quota used
         findings = findings or [
-            each for each in findings_of(case_in_fork(fork, ref)) if _applies_despite_binding(each)
+            each for each in findings_of(case_in_fork(fork, ref)) if _may_block_at_scheduling(each)
         ]
-    after = made.blocked or case_in_fork(fork, ref)
-    doubt = made.doubt or next(
+    after = created.blocked or case_in_fork(fork, ref)
+    doubt = created.doubt or next(
         unchecked_queue_clauses(after, pod, kueue.queue_name_of(pod), is_queued=False), ""
     )
-    return Submission(ref, findings, 1, doubt, assumed=assumed, blocked=made.blocked)
+    return Submission(ref, findings, 1, doubt, assumed=assumed, blocked=created.blocked)
 
 
-def _applies_despite_binding(finding: Finding) -> bool:
+def _may_block_at_scheduling(finding: Finding) -> bool:
     """Return True if `finding` can apply even to a Pod that gets a node in a fork."""
-    return finding.stage is Stage.SCHEDULING and blocks_or_is_unknown(finding)
+    return finding.stage is Stage.SCHEDULING and needs_change_or_is_unknown(finding)
 
 
 def _add_pods_with_workloads(fork: Fork, gated: Sequence[Manifest]) -> Iterator[tuple[Ref, str]]:

@@ -18,7 +18,7 @@ from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster, random_uid
 
 MOST_NEW_NODES: Final = 5_000
-"""As many as Kubernetes supports in a cluster."""
+"""The most nodes that Kubernetes supports in a cluster."""
 
 
 class NodeCopies(NamedTuple):
@@ -33,8 +33,7 @@ class NodeChanges(NamedTuple):
     cordon: Sequence[str] = ()
     drain: Sequence[str] = ()
 
-    def validate(self) -> None:
-        """Raise BadRequest for a wrong number of new nodes."""
+    def validate_new_node_count(self) -> None:
         for number in (*(each.number for each in self.add), sum(each.number for each in self.add) or 1):
             if not 1 <= number <= MOST_NEW_NODES:
                 raise BadRequest(
@@ -96,6 +95,8 @@ def _cordon_node(cluster: Cluster, name: str) -> None:
     taints = list(spec.get("taints") or ())
     if all(each["key"] != CORDON.key for each in taints):
         taints.append({"key": CORDON.key, "effect": NO_SCHEDULE})
-    batch.overwrite(NODE, name, {**node, "spec": {**spec, "unschedulable": True, "taints": taints}})
+    batch.replace_without_admission(
+        NODE, name, {**node, "spec": {**spec, "unschedulable": True, "taints": taints}}
+    )
     if batch.payloads:
         cluster.append(batch.payloads, actor=USER)

@@ -22,7 +22,7 @@ from ganger.domain.state.totals import totals_of
 from ganger.history.timeline import ResourceInTime
 from ganger.history.times.moments import Moment
 from ganger.replay.exporting.log_window import batch_boundary_after
-from ganger.whatif.forking.forks import advance_together, attempt_schedule_of, create_forks
+from ganger.whatif.forking.forks import attempt_schedule_of, create_forks, run_forks_in_lockstep
 from ganger.whatif.forking.job_timelines import JobCourse, StartInFork, TimelineRecorder
 from ganger.whatif.forking.outcomes import WhatIfPart
 from ganger.whatif.whatif import strip_version_fields
@@ -36,10 +36,10 @@ from ganger.why.trial.trial import Trial
 from ganger.worker.cluster import Cluster
 
 MOST_EVENTS: Final = 55_000
-"""The limit of work for both forks together."""
+"""The most events that both forks together may append before the simulation stops."""
 
 _OBJECTS_PER_EVENT: Final = 2_000
-"""To record a State with so many Pods and nodes counts as one event."""
+"""The number of Pods and nodes whose recording counts as one event against the limit."""
 
 _SAMPLE_INTERVALS: Final = 240
 _NO_LOSS: Final = (0, 0, 0)
@@ -111,8 +111,7 @@ class RemedySimulator:
         unwanted: Callable[[], bool],
         sees: Callable[[str], bool] = always_visible,
     ) -> TriedHelp:
-        """The effects of the change `name`, one of `url_names_of_changes`. Raises NotFound if it would not
-        help.
+        """Simulate the cluster with and without the remedy `name`. Raises NotFound if it would not help.
 
         The change is worded for a reader who `sees` only some subjects. Waiting changes nothing: its edits
         only stand for the end of other jobs.
@@ -129,7 +128,7 @@ class RemedySimulator:
         moment = question.at or Moment(explanation.at.position, cluster.clock.now())
 
         def run_forks(stop: Callable[[], bool]) -> TriedHelp:
-            trial = _ForkComparison(cluster, subject, moment, head)
+            trial = _RemedyForkComparison(cluster, subject, moment, head)
             return trial.run(change, () if remedy.kind == WAIT_FOR_JOBS else remedy.edits, stop)
 
         found = self._kept.get(question.at and (subject, moment, name, head), run_forks, unwanted)
@@ -137,25 +136,27 @@ class RemedySimulator:
 
 
 def proved_remedies_by_name(
-    found: FoundHelp, sees: Callable[[str], bool] = always_visible
+    found_help: FoundHelp, sees: Callable[[str], bool] = always_visible
 ) -> dict[str, Remedy]:
     """Return the tested remedies that have edits, by their `url_names_of_changes`.
 
     `sees` is that of the answer.
     """
-    made = {
+    tested = {
         (each.kind, tuple(filter(sees, each.subjects)), each.after): each
-        for each in found.remedies
+        for each in found_help.remedies
         if each.proved and each.edits
     }
-    listed = remedies_of(found.explanation)
+    listed = remedies_of(found_help.explanation)
     keys = ((each.kind, each.subjects, each.after) for each in listed)
     return {
-        name: made[key] for name, key in zip(url_names_of_changes(listed), keys, strict=True) if key in made
+        name: tested[key]
+        for name, key in zip(url_names_of_changes(listed), keys, strict=True)
+        if key in tested
     }
 
 
-class _ForkComparison:
+class _RemedyForkComparison:
     """Two forks of `cluster`, in which `subject` waits. Both get the later requests of the log."""
 
     def __init__(self, cluster: Cluster, subject: str, moment: Moment, head: int) -> None:
@@ -179,13 +180,13 @@ class _ForkComparison:
         self._without, self._changed = (TimelineRecorder(fork, goal) for fork in self._forks)
 
     def run(self, change: HelpfulChange, edits: Sequence[Edit], stop: Callable[[], bool]) -> TriedHelp:
-        """Make `edits`, which are written out, in the second fork, and compare both."""
+        """Apply `edits` to the second fork, run both forks, and return how their jobs fared."""
         changed = self._forks[1].cluster
         deleted = Counter(_jobs_of_deleted_pods(changed.state, edits))
         trial = Trial(changed, changed.state, changed.clock.now())
         trial.edit(deepcopy(edits))
         changed.append(trial.payloads, actor=USER)
-        in_time = advance_together(
+        in_time = run_forks_in_lockstep(
             self._forks, pace=self._pace, is_past_deadline=stop, should_stop=self._record_and_check_done
         )
         if not in_time:
@@ -248,7 +249,7 @@ class _ForkComparison:
 
 
 def _jobs_of_deleted_pods(state: State, edits: Sequence[Edit]) -> Iterator[str]:
-    """The job of each running Pod that `edits` delete."""
+    """Yield the job of each running Pod that `edits` delete."""
     for edit in edits:
         pod = state.pods.get(edit.key) if isinstance(edit, DeleteObject) and edit.kind == POD.name else None
         if pod is not None and pod.node is not None:

@@ -71,12 +71,12 @@ class WaitingJobs:
                     pod
                 )
 
-    def entities(self, affected: Collection[str]) -> list[str]:
-        """Stopped jobs, then groups, then single Pods, without the `affected` ones."""
+    def waiting_subjects_except(self, affected: Collection[str]) -> list[str]:
+        """Return the jobs without Pods, then groups, then single Pods, except the `affected` ones."""
         rest = (each for each in self._pods if each not in affected)
         return [*self._stopped, *sorted(rest, key=lambda each: (not each.startswith(POD_GROUP), each))]
 
-    def describe_entity(self, entity: str) -> StillWaiting:
+    def verdict_and_cause_of(self, entity: str) -> StillWaiting:
         return StillWaiting(
             entity=entity, verdict=self._verdict_of(entity), because=self._main_cause(entity).because
         )
@@ -84,7 +84,7 @@ class WaitingJobs:
     def group_by_cause(
         self, entities: Iterable[str], job_of: Mapping[str, str], *, merge: bool = True
     ) -> list[WaitingForCause]:
-        """The jobs of `entities`, the most frequent cause first. Of jobs that are alike, one is diagnosed.
+        """Group the jobs of `entities` by cause, the most frequent first. One of equal jobs is diagnosed.
 
         With `merge`, unlike jobs are put together if their causes have the same code and resource.
         """

@@ -21,15 +21,15 @@ from ganger.domain.workloads.jobs.reader import JobReader, PodRole
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.undeclared_kinds import is_job_kind
 from ganger.history.lookup.jobs import all_jobs
-from ganger.whatif.controller_objects import blocks_or_is_unknown, simulate_job_controller
+from ganger.whatif.controller_objects import needs_change_or_is_unknown, simulate_job_controller
 from ganger.whatif.forking.forks import Fork
-from ganger.whatif.kueue_cycles import case_in_fork, case_with_original
+from ganger.whatif.kueue_cycles import case_in_fork, with_case_before_change
 from ganger.whatif.submitted_jobs import SubmittedJob
 from ganger.whatif.unchecked import (
+    consider_extender_and_autoscaler,
     job_assumption_sentences,
-    may_use_several_flavors,
+    may_fit_across_flavors,
     unchecked_job_clauses,
-    with_unlisted_capacity,
 )
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
@@ -42,8 +42,8 @@ _STAGES_BEFORE_PODS: Final = (Stage.CONTROLLER, Stage.QUEUE, Stage.CREATION)
 """The stages that decide whether a job gets Pods."""
 
 
-class QueueAnswer(NamedTuple):
-    """Whether Kueue lets a job have Pods, or else the `doubt`. With `placings` it has just admitted it.
+class KueueAdmissionDecision(NamedTuple):
+    """Kueue's decision on whether a job may have Pods, or a `doubt`. `placings`: it was just admitted.
 
     The job then makes Pods of `roles`, and `needed` of its Pods must get a node.
     """
@@ -70,7 +70,7 @@ class Submission(NamedTuple):
     blocked: Case | None = None
 
     @property
-    def is_stopped(self) -> bool:
+    def is_blocked_before_scheduling(self) -> bool:
         return self.is_queued or self.blocked is not None or _blocks_pod_creation(self.findings)
 
     def case_for_fork(self, fork: Fork) -> Case | None:
@@ -83,7 +83,7 @@ class Submission(NamedTuple):
             else case_in_fork(fork, self.ref)
         )
 
-    def _final_placement(self, case: Case) -> tuple[bool, Sequence[Finding]]:
+    def _is_placed_and_findings(self, case: Case) -> tuple[bool, Sequence[Finding]]:
         """Return whether the Pods that the job needs have nodes, and the findings that still apply."""
         placed = sum(pod.bound_to is not None and pod.phase != "Failed" for pod in case.job.pods)
         # Room can have come with time. But a fork also places the Pods of a scheduler that does not run.
@@ -105,10 +105,10 @@ class Submission(NamedTuple):
 
     def final_result(self, fork: Fork) -> SubmittedJob:
         """Return whether the job starts, and its findings, at the end of `fork`."""
-        case = None if self.is_stopped else self.case_for_fork(fork)
-        is_placed, findings = (False, self.findings) if case is None else self._final_placement(case)
+        case = None if self.is_blocked_before_scheduling else self.case_for_fork(fork)
+        is_placed, findings = (False, self.findings) if case is None else self._is_placed_and_findings(case)
         findings, more = (
-            with_unlisted_capacity(at, findings) if (at := case or self.blocked) else (findings, "")
+            consider_extender_and_autoscaler(at, findings) if (at := case or self.blocked) else (findings, "")
         )
         audience = Audience(self.ref.namespace)
         ahead = (replace(each, status=Effect.WOULD_BLOCK) if each.needs_change else each for each in findings)
@@ -133,7 +133,7 @@ class Submission(NamedTuple):
 def submit_changed_jobs(
     without: Fork, changed: Fork, outcomes: Iterable[RequestOutcome], queued: Mapping[Ref, Submission | None]
 ) -> list[Submission]:
-    """Let the controllers of the jobs among `outcomes` act, in order, unless Kueue has `queued` them."""
+    """Simulate the controller of each job in `outcomes`, in order, unless Kueue has `queued` the job."""
     jobs = job_manifests_among(outcomes)
     return [queued.get(ref) or submit_job(without, changed, ref, written=jobs[ref]) for ref in jobs]
 
@@ -147,10 +147,10 @@ def job_manifests_among(outcomes: Iterable[RequestOutcome]) -> dict[Ref, Mapping
     }
 
 
-def resubmit_stopped_jobs(
+def resubmit_blocked_jobs(
     without: Fork, changed: Fork, outcomes: Sequence[RequestOutcome], queued: Container[Ref]
 ) -> Iterator[Submission]:
-    """Let the controllers of other jobs act that were stopped, if `outcomes` have or free a quota."""
+    """Submit again the other jobs that could not create Pods, if `outcomes` may change or free a quota."""
     readers = readers_in(changed.state)
     read = [
         each
@@ -180,17 +180,17 @@ def submit_job(
     without: Fork,
     fork: Fork,
     ref: Ref,
-    queue: QueueAnswer | None = None,
+    queue: KueueAdmissionDecision | None = None,
     *,
     written: Mapping[str, Any] | None = None,
 ) -> Submission:
-    """Let the controller of a job act in `fork`. `queue` is the answer of Kueue, if that is known.
+    """Simulate a job's controller: create its Pods in `fork`, unless a check or Kueue's `queue` refuses.
 
     `written` is the job as its user wrote it.
     """
-    case = case_with_original(without, case_in_fork(fork, ref))
+    case = with_case_before_change(without, case_in_fork(fork, ref))
     job, facts = case.job, case.job.parts[0].facts if case.job.parts else None
-    findings = list(filter(blocks_or_is_unknown, findings_of(case)))
+    findings = list(filter(needs_change_or_is_unknown, findings_of(case)))
     roles: Sequence[PodRole] = job.missing if job.pods or facts is None else facts.roles
     needed = (job.needed if job.pods else (facts and facts.minimum) or sum(one.number for one in roles)) or 0
     if queue is not None and (queue.placings is not None or queue.doubt):
@@ -198,7 +198,7 @@ def submit_job(
         roles, needed = queue.roles, queue.needed
     assumed = tuple(job_assumption_sentences(case, written))
     if queue is not None and not queue.admits:
-        if may_use_several_flavors(case, findings, written):
+        if may_fit_across_flavors(case, findings, written):
             findings = [each for each in findings if each.stage is not Stage.QUEUE]
             queue = queue._replace(
                 doubt="no flavor has quota for all its Pods, but Kueue admits them one by one"

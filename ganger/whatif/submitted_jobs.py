@@ -57,12 +57,12 @@ class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
 
     @property
     def cause(self) -> str:
-        """Why it would not start, or why ganger cannot tell."""
+        """Return why the job would not start, or why ganger cannot tell."""
         causes = (each.summary for each in self.findings if each.status is not Effect.UNKNOWN)
         return self.not_judged or next(causes, "")
 
     def with_dry_run(self, dry_run: DryRun) -> "SubmittedJob":
-        """Add the server's warnings. An unchecked job gets no answer, and any unchecked object no yes."""
+        """Add the server's warnings. An unchecked job, or a start with any unchecked object, is unknown."""
         own = (why for name, why in dry_run.unchecked.items() if self.subject == name)
         others = (f"{name} is not checked: {why}" for name, why in dry_run.unchecked.items() if self.starts)
         job = replace(self, warnings=(*self.warnings, *dry_run.warnings.get(self.subject, ())))
@@ -71,7 +71,7 @@ class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
         return job
 
     def with_deadline_exceeded(self) -> "SubmittedJob":
-        """The answer if the simulation has not ended: Pods that wait for nodes may still get them."""
+        """Return the job as "cannot tell" if it only lacks nodes, for a simulation that was cut short."""
         stages = {each.stage for each in self.findings if each.status is Effect.WOULD_BLOCK}
         if self.starts is not False or stages - {Stage.SCHEDULING}:
             return self

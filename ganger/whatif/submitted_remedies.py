@@ -21,7 +21,7 @@ from ganger.domain.log.events import PodDeleted
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.whatif.submitted_jobs import SubmittedJob
-from ganger.whatif.unchecked import with_extender_resources, with_unlisted_capacity
+from ganger.whatif.unchecked import assume_extender_resources, consider_extender_and_autoscaler
 from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import follow_up_step_clause
@@ -42,8 +42,8 @@ def with_remedies(
     `before` is the cluster without the change, and `applied` says what the change did to each of its objects.
     """
     case = case.with_foreign_pods_queued()
-    limits = with_unlisted_capacity(case, findings_of(case))[0]
-    case = with_extender_resources(case)
+    limits = consider_extender_and_autoscaler(case, findings_of(case))[0]
+    case = assume_extender_resources(case)
     search = findings_with_remedies(case, SearchBudget(None, late))
     remedies = [one for each in limits if each.code == Code.SCHEDULING_NO_SCALE_UP for one in each.remedies]
     remedies += [each for each in search.remedies if each not in remedies]
@@ -57,7 +57,7 @@ def with_remedies(
     shown = filter(None, (_commands_to_manifest_edits(each, {*applied, *created}) for each in remedies))
     return replace(
         job,
-        findings=_with_main_finding(job, search.findings[0]) if search.findings else job.findings,
+        findings=_with_reworded_main_finding(job, search.findings[0]) if search.findings else job.findings,
         would_help=render_remedies(shown, Audience(job.namespace)),
         would_help_cut_off=bool(search.not_tried),
     )
@@ -80,7 +80,7 @@ def _remedies_ignoring_bound_pods(
     ]
 
 
-def _with_main_finding(job: SubmittedJob, main: Finding) -> tuple[ShownFinding, ...]:
+def _with_reworded_main_finding(job: SubmittedJob, main: Finding) -> tuple[ShownFinding, ...]:
     """Return the findings of `job`, with the words of `why` for the `main` one."""
     if not job.findings or job.findings[0].code != main.code:
         return job.findings
@@ -96,10 +96,10 @@ def _fork_only_objects(job: JobView, before: State) -> Iterator[Ref]:
             yield from (Ref.parse(f"{kind}/{key}") for kind in _KINDS_OF_GROUPS)
 
 
-def _adapt_to_unsubmitted_job(case: Case, remedy: Remedy, made: Collection[Ref]) -> Remedy:
-    """Return `remedy` without the lost Pods and the recreation of objects `made` only in the fork."""
-    loses = tuple(each for each in remedy.loses if Ref.parse(each.subject) not in made)
-    if not all(Ref.parse(each) in made for each in remedy.subjects):
+def _adapt_to_unsubmitted_job(case: Case, remedy: Remedy, fork_only: Collection[Ref]) -> Remedy:
+    """Return `remedy` without the lost Pods and the recreation of objects that exist only in the fork."""
+    loses = tuple(each for each in remedy.loses if Ref.parse(each.subject) not in fork_only)
+    if not all(Ref.parse(each) in fork_only for each in remedy.subjects):
         return replace(remedy, loses=loses)
     steps = (*follow_up_step_clause(case, is_template=True), *follow_up_step_clause(case, is_template=False))
     parts = (part for part in remedy.phrase if part not in steps)
@@ -110,7 +110,7 @@ def _adapt_to_unsubmitted_job(case: Case, remedy: Remedy, made: Collection[Ref])
 
 
 def _commands_to_manifest_edits(remedy: Remedy, absent: Collection[Ref]) -> Remedy | None:
-    """`remedy` without commands about `absent` objects; None if it only looks at them."""
+    """Reword the commands on `absent` objects as manifest edits; None if `remedy` only reads those."""
     about = {command: _command_target(shlex.split(command), absent) for command in remedy.commands}
     on_absent = [(shlex.split(command), ref) for command, ref in about.items() if ref is not None]
     if not on_absent:

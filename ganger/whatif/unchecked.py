@@ -89,7 +89,7 @@ def unchecked_queue_clauses(
             yield f"it names the queue {one.name} in {one.path}, and that queue was not checked"
 
 
-def may_use_several_flavors(
+def may_fit_across_flavors(
     case: Case, findings: Iterable[Finding], written: Mapping[str, Any] | None
 ) -> bool:
     """Return whether a refusal may be wrong, since the checks make one Workload where Kueue makes several."""
@@ -100,8 +100,10 @@ def may_use_several_flavors(
     return has_several and any(each.code == Code.QUEUE_QUOTA_EXCEEDED for each in findings)
 
 
-def with_unlisted_capacity(case: Case, findings: Sequence[Finding]) -> tuple[Sequence[Finding], str]:
-    """Return `findings`, and a clause if they only show a lack that an extender or an autoscaler may end."""
+def consider_extender_and_autoscaler(
+    case: Case, findings: Sequence[Finding]
+) -> tuple[Sequence[Finding], str]:
+    """Return the adjusted `findings`, and a clause if an extender or autoscaler may end the shortage."""
     state, causes = case.state, [each for each in findings if each.needs_change]
     are_lacks = (
         one.code in _CAPACITY_CODES or (one.code == Code.SCHEDULING_ROOM and one.resource) for one in causes
@@ -118,7 +120,9 @@ def with_unlisted_capacity(case: Case, findings: Sequence[Finding]) -> tuple[Seq
     if hidden and not lacking:
         return findings, f"a scheduler extender seems to manage {first_few(hidden)}, which no node lists"
     if hidden:  # another lack is the cause
-        causes = [each for each in findings_of(with_extender_resources(case)) if each.needs_change] or causes
+        causes = [
+            each for each in findings_of(assume_extender_resources(case)) if each.needs_change
+        ] or causes
         findings = [*causes, *(each for each in findings if not each.needs_change)]
     codes = {each.code for each in causes}
     if (
@@ -146,7 +150,7 @@ def with_unlisted_capacity(case: Case, findings: Sequence[Finding]) -> tuple[Seq
     return [*findings, at_limit] if limit else findings, ""
 
 
-def with_extender_resources(case: Case) -> Case:
+def assume_extender_resources(case: Case) -> Case:
     """Return `case` on nodes that have plenty of what an extender hands out, so that it is not blamed."""
     asked = {name for each in unplaced_pods(case) for pod in each.pods for name, _ in pod.spec.shape.requests}
     if case.state.observed is None or not (hidden := extender_resources(case.state, asked)):

@@ -15,12 +15,12 @@ from ganger.why.trial.editing import read_only_kind_of_manifest
 _WITHOUT_CUSTOM_KINDS: Final = frozenset({"apiextensions.k8s.io", *(kind.group for kind in KINDS)})
 
 
-def is_applied_unchanged(manifest: dict[str, Any], readers: ReadersByKind = READER_OF) -> bool:
+def bypasses_apply_conversion(manifest: dict[str, Any], readers: ReadersByKind = READER_OF) -> bool:
     """Whether `whatif` takes `manifest` as it is, where `apply` would skip it or take its Pods."""
-    return _is_known_kind(manifest, readers) or is_unknown_job(manifest, readers)
+    return _is_known_kind(manifest, readers) or is_job_of_unknown_kind(manifest, readers)
 
 
-def is_unknown_job(manifest: dict[str, Any], readers: ReadersByKind = READER_OF) -> bool:
+def is_job_of_unknown_kind(manifest: dict[str, Any], readers: ReadersByKind = READER_OF) -> bool:
     """Whether `manifest` is a custom resource of an unknown kind that has containers or requests resources.
 
     The API group of a custom resource has a dot. So a misspelt built-in kind is none, and is refused.
@@ -31,11 +31,11 @@ def is_unknown_job(manifest: dict[str, Any], readers: ReadersByKind = READER_OF)
     group = api_version.rpartition("/")[0]
     if "." not in group or group in _WITHOUT_CUSTOM_KINDS or _is_known_kind(manifest, readers):
         return False
-    return _requests_resources({name: part for name, part in manifest.items() if name != "status"})
+    return _has_pod_or_resource_fields({name: part for name, part in manifest.items() if name != "status"})
 
 
-def unknown_job_answers(manifests: Sequence[dict[str, Any]], state: State) -> list[SubmittedJob]:
-    """The answers for the unknown jobs among `manifests`. Raises BadRequest for one without a name."""
+def unjudged_results_of_unknown_jobs(manifests: Sequence[dict[str, Any]], state: State) -> list[SubmittedJob]:
+    """Return a "cannot tell" result for each job of an unknown kind. Raises BadRequest without a name."""
     readers = readers_after_apply(state, manifests)
     return [
         SubmittedJob(
@@ -48,7 +48,7 @@ def unknown_job_answers(manifests: Sequence[dict[str, Any]], state: State) -> li
             "makes. Declare the kind with --kinds, or give its Pods instead",
         )
         for each in manifests
-        if is_unknown_job(each, readers)
+        if is_job_of_unknown_kind(each, readers)
     ]
 
 
@@ -60,7 +60,7 @@ def _is_known_kind(manifest: dict[str, Any], readers: ReadersByKind) -> bool:
     )
 
 
-def _requests_resources(manifest: Mapping[str, Any]) -> bool:
+def _has_pod_or_resource_fields(manifest: Mapping[str, Any]) -> bool:
     left: list[Any] = [manifest]
     while left:
         value = left.pop()

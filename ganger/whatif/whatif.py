@@ -29,24 +29,24 @@ from ganger.whatif.affected_jobs import (
     job_differences,
     jobs_by_entity,
 )
-from ganger.whatif.drain import Drain, DrainOutcome, TaintEviction, taint_evictions
+from ganger.whatif.drain import Drain, DrainOutcome, TaintEviction, evictions_by_new_taints
 from ganger.whatif.forking.forks import (
     AttemptSchedule,
     Fork,
-    advance_together,
     attempt_schedule_of,
     create_forks,
+    run_forks_in_lockstep,
     save_fork,
 )
 from ganger.whatif.forking.outcomes import OutcomeTracker, WhatIfPart
-from ganger.whatif.gangs_below_minimum import BelowMinimum, gangs_below_minimum
+from ganger.whatif.gangs_below_minimum import BelowMinimum, gangs_dropped_below_minimum
 from ganger.whatif.gated_gangs import HeldOutcome, gated_gang_outcomes
 from ganger.whatif.kueue_admissions import AdmissionComparison, WorkloadOutcome
-from ganger.whatif.kueue_cycles import case_with_original
+from ganger.whatif.kueue_cycles import with_case_before_change
 from ganger.whatif.new_objects import admit_new_objects
 from ganger.whatif.node_changes import NO_NODE_CHANGES, NodeChanges
 from ganger.whatif.still_waiting import StillWaiting, WaitingForCause, WaitingJobs
-from ganger.whatif.submissions import Submission, resubmit_stopped_jobs, submit_changed_jobs
+from ganger.whatif.submissions import Submission, resubmit_blocked_jobs, submit_changed_jobs
 from ganger.whatif.submitted_jobs import NOT_ASKED, DryRun, SubmittedJob
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
@@ -60,7 +60,7 @@ _MOST_SEARCHES: Final = 5
 _VERSION_FIELDS: Final = ("resourceVersion", "uid")
 
 Change = Callable[[Cluster], Sequence[RequestOutcome]]
-"""Makes the changes in a cluster."""
+"""A function that applies the user's changes to a cluster."""
 
 
 class UnjudgedStart(WhatIfPart, frozen=True, kw_only=True):
@@ -135,7 +135,7 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
 
     @property
     def same(self) -> bool:
-        """Whether the change affects no job, group or Pod."""
+        """Return True if the change affects no job, group or Pod."""
         is_affected = self.differences or self.taint_evictions or self.submitted or self.admissions
         if self.drain is not None and self.drain.unfinished:
             return False
@@ -169,7 +169,7 @@ def whatif(
     submitted jobs that `change` leaves out, since ganger does not know their kinds. `dry_run` is what the
     API server reported about the manifests.
     """
-    nodes.validate()
+    nodes.validate_new_node_count()
     ends = time.monotonic() + deadline_s
     head = parent.log.head()
     if save is not None:
@@ -185,14 +185,14 @@ def whatif(
     single_pods = admit_new_objects(without, changed, outcomes, dry_run.accepted)
     kueue = (
         AdmissionComparison(without, changed, outcomes)
-        if AdmissionComparison.is_needed(changed, outcomes)
+        if AdmissionComparison.is_kueue_involved(changed, outcomes)
         else None
     )
     queued = kueue.evict_and_admit() if kueue else {}
-    released = list(resubmit_stopped_jobs(without, changed, outcomes, queued))
+    released = list(resubmit_blocked_jobs(without, changed, outcomes, queued))
     submissions = [*submit_changed_jobs(without, changed, outcomes, queued), *single_pods]
     edited = {outcome.key for outcome in outcomes if outcome.kind is NODE} & changed.state.node_records.keys()
-    evictions = tuple(taint_evictions(without.state, changed.state, sorted(edited)))
+    evictions = tuple(evictions_by_new_taints(without.state, changed.state, sorted(edited)))
     until = None if span_us is None else start + span_us
 
     def is_past_deadline() -> bool:
@@ -207,18 +207,20 @@ def whatif(
         recorded = _compare_with_log(parent, forks, stop)
     complete = complete and _run_forks_with_drain(forks, drain, until, is_past_deadline)
     drained = drain.outcome(is_final=complete and until is None) if nodes.drain else None
-    compared = sorted((trackers[0].affected_entities() | trackers[1].affected_entities()) - daemons)
+    compared = sorted(
+        (trackers[0].waiting_or_touched_entities() | trackers[1].waiting_or_touched_entities()) - daemons
+    )
     differences = list(_outcome_differences(compared, *trackers))
     if save is not None:
         save_fork(changed, save)
-    stopped = {each.ref: each.findings for each in released if each.is_stopped}
+    stopped = {each.ref: each.findings for each in released if each.is_blocked_before_scheduling}
     waiting = WaitingJobs(
         changed,
         {**stopped, **dict.fromkeys(kueue.jobs_still_without_quota() if kueue else ())},
         every=all_waiting,
         late=is_past_deadline,
     )
-    unaffected = waiting.entities({each.entity for each in differences})
+    unaffected = waiting.waiting_subjects_except({each.entity for each in differences})
     job_of = jobs_by_entity({*compared, *unaffected}, forks)
     answer = WhatIf(
         fork=LogMoment(position=moment.position, time=rfc3339_micro(start)),
@@ -228,11 +230,13 @@ def whatif(
         recorded=recorded,
         compared=len(compared),
         differences=tuple(differences),
-        below_minimum=tuple(gangs_below_minimum(without.state, changed.state)),
+        below_minimum=tuple(gangs_dropped_below_minimum(without.state, changed.state)),
         taint_evictions=evictions,
-        held=tuple(gated_gang_outcomes(without, changed, kueue.differing_groups() if kueue else ())),
+        held=tuple(
+            gated_gang_outcomes(without, changed, kueue.groups_with_changed_decision() if kueue else ())
+        ),
         admissions=tuple(kueue.workload_outcomes()) if kueue else (),
-        still_waiting=tuple(map(waiting.describe_entity, unaffected[:_MOST_WAITING])),
+        still_waiting=tuple(map(waiting.verdict_and_cause_of, unaffected[:_MOST_WAITING])),
         not_judged=tuple(_unjudged_starts(trackers[1])),
         unread_pods=_has_unread_namespaces(without.state),
         jobs=tuple(job_differences(differences, job_of, drained.evicted if drained else (), waiting)),
@@ -242,13 +246,14 @@ def whatif(
         not_watched=(without.state.observed is not None and describe_gaps_at(parent.log, start)) or UNSET,
         dry_run=UNSET if without.state.observed is None else dry_run,
     )
-    jobs = _with_warnings(
+    jobs = _with_warnings_and_dry_run(
         [*(_submission_result(one, changed, job_of, complete=complete) for one in submissions), *unknown],
         outcomes,
         dry_run,
     )
     return replace(
-        answer, submitted=tuple(_with_remedies(jobs, submissions, forks, outcomes, is_past_deadline))
+        answer,
+        submitted=tuple(_add_remedies_to_blocked_jobs(jobs, submissions, forks, outcomes, is_past_deadline)),
     )
 
 
@@ -263,21 +268,21 @@ def _submission_result(
     return job if complete else job.with_deadline_exceeded()
 
 
-def _with_warnings(
+def _with_warnings_and_dry_run(
     jobs: Iterable[SubmittedJob], outcomes: Sequence[RequestOutcome], dry_run: DryRun
 ) -> list[SubmittedJob]:
     warnings = {f"{each.kind.name}/{each.key}": each.warnings for each in outcomes}
     return [replace(job, warnings=warnings.get(job.subject, ())).with_dry_run(dry_run) for job in jobs]
 
 
-def _with_remedies(
+def _add_remedies_to_blocked_jobs(
     jobs: Sequence[SubmittedJob],
     submissions: Sequence[Submission],
     forks: Sequence[Fork],
     outcomes: Sequence[RequestOutcome],
     late: Callable[[], bool],
 ) -> Iterator[SubmittedJob]:
-    """`jobs`, with remedies for the first of those that would not start."""
+    """Yield `jobs`. Only the first few of those that would not start get remedies."""
     without, changed = forks
     changes = (each for each in outcomes if each.object is not None and each.change != "unchanged")
     applied, searches = {Ref.parse(f"{each.kind.name}/{each.key}"): each.change for each in changes}, 0
@@ -290,7 +295,7 @@ def _with_remedies(
             from ganger.whatif.submitted_remedies import with_remedies
 
             searches += 1
-            case = case_with_original(without, case)
+            case = with_case_before_change(without, case)
             yield with_remedies(job, case, before=without.state, applied=applied, late=late)
 
 
@@ -321,7 +326,7 @@ def _run_forks_with_drain(
 ) -> bool:
     """Run `forks`, and evict whenever `drain` can go on; False if it got too `late`."""
     drain.evict_allowed_pods()
-    while advance_together(
+    while run_forks_in_lockstep(
         forks, pace=pace, until=until, is_past_deadline=late, should_stop=drain.can_evict_now
     ):
         if not drain.evict_allowed_pods():
@@ -330,7 +335,7 @@ def _run_forks_with_drain(
 
 
 def _unjudged_starts(changed: OutcomeTracker) -> Iterator[UnjudgedStart]:
-    for entity in sorted(changed.affected_entities()):
+    for entity in sorted(changed.waiting_or_touched_entities()):
         if unread := changed.unread_kinds_for(entity):
             yield UnjudgedStart(entity=entity, unread=unread)
         elif said := changed.unmodelled_reasons_for(entity):
@@ -355,7 +360,6 @@ def _without_version_fields(manifest: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _validate_new_stream_name(parent: Cluster, name: str) -> None:
-    """Raise BadRequest or StreamNotEmpty before the forks run."""
     if not CLUSTER_NAME.fullmatch(name):
         raise BadRequest(f'save: Invalid value: "{name}": {CLUSTER_NAME_RULE}')
     position = EventLog(parent.log.store, name).head().position
@@ -368,7 +372,7 @@ def _describe_request_outcome(outcome: RequestOutcome) -> str:
 
 
 def _compare_with_log(parent: Cluster, forks: Sequence[Fork], stop: int) -> ComparedWithLog:
-    """Compare the first of `forks` with the log of `parent` at the time `stop`."""
+    """Compare the unchanged fork with the log of `parent` at the time `stop`."""
     without, changed = forks
     position = parent.log.position_at(stop)
     log = parent.state_at(position)
@@ -376,12 +380,12 @@ def _compare_with_log(parent: Cluster, forks: Sequence[Fork], stop: int) -> Comp
         until=LogMoment(position=position, time=rfc3339_micro(stop)),
         requests=len(without.requests.made),
         dropped=len(without.requests.made - changed.requests.made),
-        elsewhere=tuple(_moved_pods(log, without.state, stop)),
+        elsewhere=tuple(_pods_moved_from_logged_node(log, without.state, stop)),
         without_end=tuple(sorted({key for fork in forks for key in fork.requests.pods_without_end})),
     )
 
 
-def _moved_pods(log: State, again: State, now: int) -> Iterator[MovedPod]:
+def _pods_moved_from_logged_node(log: State, again: State, now: int) -> Iterator[MovedPod]:
     """Yield the Pods on another node than in the log, except those that the log has not tried or deletes."""
     for key, pod in sorted(log.pods.items()):
         if pod.deletion is not None or log.lane_of(pod, now) is Lane.ACTIVE:

@@ -14,7 +14,7 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.history.gaps import add_gaps_to_not_found, describe_gaps_at
-from ganger.history.lookup.deleted import job_deletion_event, position_before_deletion
+from ganger.history.lookup.deleted import first_job_deletion_event, position_before_deletion
 from ganger.history.observed_preemptions import preemption_of_pod
 from ganger.history.wait import summarize_wait
 from ganger.why.answer.concluding import conclusions_of
@@ -159,7 +159,7 @@ def _job_conclusions(case: Case, budget: _Budget) -> Conclusions:
     """The conclusions about a job. If it is deleted, they begin with the findings of its last wait."""
     cluster, now = case.cluster, _run_checks(case, budget)
     deleted = first_finding_with_code(now.findings, Code.CONTROLLER_DELETED)
-    began = None if deleted is None else job_deletion_event(cluster.log, case.ref, case.state.position)
+    began = None if deleted is None else first_job_deletion_event(cluster.log, case.ref, case.state.position)
     if deleted is None or began is None or began.position <= cluster.log.position_before_start():
         return now
     before = _run_checks(Case(cluster, cluster.state_at(began.position - 1), began.at, case.ref, case.level))

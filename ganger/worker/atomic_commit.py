@@ -44,7 +44,7 @@ class CannotFold(Exception):
 
 
 class CommittingLog(FoldedLog):
-    """A FoldedLog to which this process appends."""
+    """A log with its current State, to which this process appends."""
 
     def commit(self, decision: "Decision", *, epoch: int | None = None) -> list[Event]:
         """Append a decision as one batch, if it is still valid after the events since its snapshot.
@@ -54,7 +54,7 @@ class CommittingLog(FoldedLog):
         """
         with self.lock:
             at = self.clock.now()
-            appended = self._log_for_append().append(
+            appended = self._log_after_clock_check().append(
                 _decision_drafts(decision),
                 at=at,
                 epoch=epoch,
@@ -77,13 +77,13 @@ class CommittingLog(FoldedLog):
             start_position = self.state.position
             try:
                 batches, events = self._fold_uncommitted(decisions, epoch)
-                for outcome in self._log_for_append().append_all(batches, expected=start_position):
+                for outcome in self._log_after_clock_check().append_all(batches, expected=start_position):
                     if isinstance(outcome, GangerError):
                         raise outcome
             except BaseException:
                 self._drop_state(start_position)
                 raise
-            self._publish(events)
+            self._notify_and_snapshot(events)
             return events
 
     def append(
@@ -101,7 +101,7 @@ class CommittingLog(FoldedLog):
         """
         with self.lock:
             at = self.clock.now()
-            appended = self._log_for_append().append(
+            appended = self._log_after_clock_check().append(
                 [encode_event_for_append(payload, actor=actor, cause=cause) for payload in payloads],
                 at=at,
                 expected=self.state.position,
@@ -128,12 +128,12 @@ class CommittingLog(FoldedLog):
         with self.lock:
             while True:
                 try:
-                    events = self._append_folded(*admit(), admit, alongside)
+                    events = self._fold_and_append_atomically(*admit(), admit, alongside)
                 except PositionConflict:
                     continue
                 except CannotFold as fault:
                     raise fault.error from fault.__cause__
-                self._publish(events, listing=listing)
+                self._notify_and_snapshot(events, listing=listing)
                 return events[len(events) - len(payloads) :]
 
     def _fold_uncommitted(
@@ -150,7 +150,7 @@ class CommittingLog(FoldedLog):
             events += new
         return batches, events
 
-    def _append_folded(
+    def _fold_and_append_atomically(
         self,
         results: list[Result | Exception],
         admitted: "list[AdmittedRequest]",
@@ -194,7 +194,7 @@ class CommittingLog(FoldedLog):
 
         try:
             batches = [each.batch for each in admitted]
-            self._log_for_append().append_all(
+            self._log_after_clock_check().append_all(
                 batches, expected=start_position, check=fold_all, catch_up=catch_up, alongside=alongside
             )
         except BaseException:
@@ -211,7 +211,7 @@ class CommittingLog(FoldedLog):
         self._fold_and_publish(events)
         return events
 
-    def _log_for_append(self) -> EventLog:
+    def _log_after_clock_check(self) -> EventLog:
         """The log, for appending. Raises ClockWrong if this machine's clock is wrong."""
         if isinstance(self.clock, SystemClock):
             self.log.store.clock_skew.raise_if_skewed(self.clock.wall, self.clock.steady)

@@ -20,11 +20,11 @@ from ganger.worker.object_views import (
     as_admission_object,
     as_api_object,
     pdb_statuses_of,
-    record_at,
     record_of,
     records_of,
     stored_manifest_of,
     visible_record_of,
+    with_time_based_condition,
 )
 
 Result = TypeVar("Result")
@@ -93,11 +93,9 @@ class Batch:
         self._changed_classes: dict[str, None] = {}  # the PriorityClasses that were changed, in order
 
     def savepoint(self) -> Savepoint:
-        """The current point, for `roll_back_to`."""
         return Savepoint(len(self.payloads), dict(self._changed))
 
     def roll_back_to(self, mark: Savepoint) -> None:
-        """Undo all changes after `mark`."""
         del self.payloads[mark.count :]
         self._changed = mark.done
 
@@ -133,11 +131,10 @@ class Batch:
             return None if stored is None else ObjectRead(stored, stored)
         manifest = stored_manifest_of(record, self._manifest_at)
         count = pdb_statuses_of(self._state, kind, [key]).get(key)
-        shown = as_api_object(record_at(self._state, record, self.now), manifest, count)
+        shown = as_api_object(with_time_based_condition(self._state, record, self.now), manifest, count)
         return ObjectRead(shown, as_admission_object(record, manifest))
 
     def priority_classes(self) -> Mapping[str, PriorityClassFacts]:
-        """All PriorityClasses by name."""
         classes = dict(self._state.priority_classes)
         for name in self._changed_classes:
             if ("PriorityClass", name) in self._changed:
@@ -177,10 +174,10 @@ class Batch:
             and manifest is not None
             and manifest["spec"].get("parentCompositePodGroupName") == name
         ]
-        ancestors = self._ancestors(composite_key) if children else ()
+        ancestors = self._ancestor_keys(composite_key) if children else ()
         return any(kind == POD_GROUP.name or key not in ancestors for kind, key in children)
 
-    def _ancestors(self, composite_key: str) -> dict[str, None]:
+    def _ancestor_keys(self, composite_key: str) -> dict[str, None]:
         """The keys of the ancestors of a CompositePodGroup. They include its own key if it is in a cycle."""
         namespace, _, name = composite_key.partition("/")
         found: dict[str, None] = {}
@@ -252,7 +249,7 @@ class Batch:
             self._changed["Pod", key] = {**stored, "status": status}
             self._finish_group_deletion(POD_GROUP, pod.group)
 
-    def overwrite(self, kind: Kind, key: str, manifest: dict[str, Any]) -> None:
+    def replace_without_admission(self, kind: Kind, key: str, manifest: dict[str, Any]) -> None:
         """Replace an existing object with its status, as a simulated controller does: without admission.
 
         A terminating object is removed once it has no finalizers, except a Pod, which the kubelet removes.
@@ -262,10 +259,9 @@ class Batch:
             self.remove(kind, key)
         elif manifest != self.get(kind.name, key):
             self._record_change(kind, key, manifest)
-            self.payloads.append(_object_payload(kind, "Updated", key, manifest))
+            self.payloads.append(_added_or_updated_payload(kind, "Updated", key, manifest))
 
     def _add_admitted(self, admitted: admit.Admitted) -> RequestOutcome:
-        """Add the payloads for an object that has passed admission."""
         kind, key = admitted.kind, admitted.key
         if admitted.gone:
             return self._add_removal(Removal(kind=kind, key=key, object=None))
@@ -276,9 +272,9 @@ class Batch:
             known = (kind.name, key) in self._changed or record_of(self._state, kind.name, key) is not None
             suffix = "Updated" if known and admitted.change != "created" else "Added"
             self._record_change(kind, key, admitted.object)
-            self.payloads.append(_object_payload(kind, suffix, key, admitted.object))
+            self.payloads.append(_added_or_updated_payload(kind, suffix, key, admitted.object))
             if kind is POD:
-                self._release_group_of(admitted.object)
+                self._finish_deleting_group_of(admitted.object)
         return RequestOutcome(kind, key, admitted.change, admitted.object, admitted.warnings)
 
     def _add_removal(self, removal: Removal) -> RequestOutcome:
@@ -295,14 +291,14 @@ class Batch:
             return RequestOutcome(kind, key, "terminating", removal.object)
         # A Workload's generated PodGroups are removed with it. The removal of a Pod or a group may let its
         # terminating parent go too.
-        for name in _groups_of_workload(self, before) if kind is WORKLOAD else ():
+        for name in _templates_by_generated_group(self, before) if kind is WORKLOAD else ():
             self.remove(POD_GROUP, POD_GROUP.key_of(before["metadata"]["namespace"], name))
         self._record_change(kind, key, None)
         self.payloads.append(_deleted_payload(kind, key, before))
         if kind is POD:
-            self._release_group_of(before)
+            self._finish_deleting_group_of(before)
         elif kind in (POD_GROUP, COMPOSITE_POD_GROUP):
-            self._release_parent_of(before)
+            self._finish_deleting_parent_of(before)
         return RequestOutcome(kind, key, "deleted", None)
 
     def with_scheduling_group(self, key: str, manifest: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -318,7 +314,7 @@ class Batch:
         assert removal.object is not None
         fields: dict[str, Any] = {"key": removal.key}
         if removal.kind is POD:
-            fields |= _pod_fields(before)
+            fields |= _group_and_node_fields(before)
         if removal.object["metadata"].get("finalizers") == before["metadata"].get("finalizers"):
             fields["deletion"] = ev.Deletion(at=self.now, grace=removal.grace)
         else:
@@ -330,12 +326,12 @@ class Batch:
         if kind is PRIORITY_CLASS:
             self._changed_classes[key] = None
 
-    def _release_group_of(self, pod: Mapping[str, Any]) -> None:
-        group = _group_of(pod)
+    def _finish_deleting_group_of(self, pod: Mapping[str, Any]) -> None:
+        group = _pod_group_key(pod)
         if group is not None:
             self._finish_group_deletion(POD_GROUP, group)
 
-    def _release_parent_of(self, group: Mapping[str, Any]) -> None:
+    def _finish_deleting_parent_of(self, group: Mapping[str, Any]) -> None:
         parent = group["spec"].get("parentCompositePodGroupName")
         if parent is not None:
             self._finish_group_deletion(COMPOSITE_POD_GROUP, f"{group['metadata']['namespace']}/{parent}")
@@ -351,29 +347,28 @@ class Batch:
 
 
 def _is_active_member(pod: Mapping[str, Any], group: str) -> bool:
-    return _group_of(pod) == group and pod.get("status", {}).get("phase") not in TERMINAL_PHASES
+    return _pod_group_key(pod) == group and pod.get("status", {}).get("phase") not in TERMINAL_PHASES
 
 
-def _object_payload(kind: Kind, change: str, key: str, manifest: dict[str, Any]) -> ev.Payload:
+def _added_or_updated_payload(kind: Kind, change: str, key: str, manifest: dict[str, Any]) -> ev.Payload:
     fields: dict[str, Any] = {"key": key, "object": msgspec.Raw(canonical_json(manifest))}
     if kind is POD:
-        fields |= _pod_fields(manifest)
+        fields |= _group_and_node_fields(manifest)
     return ev.PAYLOADS[f"{kind.name}{change}"](**fields)
 
 
 def _deleted_payload(kind: Kind, key: str, manifest: Mapping[str, Any]) -> ev.Payload:
     fields: dict[str, Any] = {"key": key, "uid": manifest["metadata"].get("uid", "")}
     if kind is POD:
-        fields |= _pod_fields(manifest)
+        fields |= _group_and_node_fields(manifest)
     return ev.PAYLOADS[f"{kind.name}Deleted"](**fields)
 
 
-def _pod_fields(manifest: Mapping[str, Any]) -> dict[str, Any]:
-    return {"group": _group_of(manifest), "node": manifest["spec"].get("nodeName")}
+def _group_and_node_fields(manifest: Mapping[str, Any]) -> dict[str, Any]:
+    return {"group": _pod_group_key(manifest), "node": manifest["spec"].get("nodeName")}
 
 
-def _group_of(pod: Mapping[str, Any]) -> str | None:
-    """The key of the Pod's PodGroup; None without one."""
+def _pod_group_key(pod: Mapping[str, Any]) -> str | None:
     name = pod["spec"].get("schedulingGroup", {}).get("podGroupName")
     return None if name is None else f"{pod['metadata']['namespace']}/{name}"
 
@@ -392,17 +387,19 @@ def _pod_groups_to_apply(
         if workload is not None and is_missing and (group := group_from_template(workload, name, template)):
             yield group
     elif kind is WORKLOAD and _is_v1alpha1(manifest):
-        pods = filter(None, map(_workload_ref_names, _in_namespace_of(world, POD, manifest)))
+        pods = filter(None, map(_workload_ref_names, _objects_in_namespace_of(world, POD, manifest)))
         gangs = {name: template for owner, name, template in pods if owner == manifest["metadata"]["name"]}
-        for name, template in sorted((gangs | _groups_of_workload(world, manifest)).items()):
+        for name, template in sorted((gangs | _templates_by_generated_group(world, manifest)).items()):
             if (group := group_from_template(manifest, name, template)) is not None:
                 yield group
 
 
-def _groups_of_workload(world: OtherObjects, workload: Mapping[str, Any]) -> dict[str, str]:
+def _templates_by_generated_group(world: OtherObjects, workload: Mapping[str, Any]) -> dict[str, str]:
     """The template of each PodGroup that was made of `workload`, by the name of the group."""
     groups = (
-        filter(_is_v1alpha1, _in_namespace_of(world, POD_GROUP, workload)) if _is_v1alpha1(workload) else ()
+        filter(_is_v1alpha1, _objects_in_namespace_of(world, POD_GROUP, workload))
+        if _is_v1alpha1(workload)
+        else ()
     )
     return {
         group["metadata"]["name"]: reference["templateName"]
@@ -428,10 +425,9 @@ def _is_v1alpha1(manifest: Mapping[str, Any]) -> bool:
     return alpha_version_of(manifest["metadata"].get("annotations")) == V1ALPHA1
 
 
-def _in_namespace_of(
+def _objects_in_namespace_of(
     world: OtherObjects, kind: Kind, workload: Mapping[str, Any]
 ) -> Iterator[Mapping[str, Any]]:
-    """The objects of `kind` in the namespace of `workload`."""
     prefix = f"{workload['metadata']['namespace']}/"
     return filter(
         None, (world.get(kind.name, key) for key in world.keys_of(kind.name) if key.startswith(prefix))

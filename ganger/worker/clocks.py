@@ -28,12 +28,12 @@ class Clock(Protocol):
 
 
 def wall_us() -> int:
-    """Date and time of the machine, which can jump."""
+    """Return the machine's date in microseconds since 1970. It can jump."""
     return time.time_ns() // 1_000
 
 
 def steady_us() -> int:
-    """The time since some fixed moment, which never jumps."""
+    """Return a monotonic time in microseconds."""
     return time.monotonic_ns() // 1_000
 
 
@@ -58,7 +58,6 @@ class SystemClock:
         self.offset_us, self._is_pinned = offset_us, True
 
     def advance_to(self, moment: int) -> None:
-        """Continue from `moment` unless it is in the past."""
         self._ahead_us = max(self._ahead_us, moment - self.steady())
 
 
@@ -69,16 +68,14 @@ class VirtualClock:
         self._now = start
 
     def now(self) -> int:
-        """The time that was last set."""
         return self._now
 
     def advance_to(self, moment: int) -> None:
-        """Move to `moment`; a moment in the past changes nothing."""
         self._now = max(self._now, moment)
 
 
 def earliest_now(clock: Clock) -> int:
-    """The earliest time that it can be now: neither a jump nor an event in the future makes it later."""
+    """Return the current time, without the effect of clock jumps or of events dated in the future."""
     if isinstance(clock, SystemClock):
         return min(clock.wall(), clock.steady() + clock.offset_us)
     return clock.now()

@@ -37,7 +37,6 @@ Result = TypeVar("Result")
 
 
 def random_uid() -> str:
-    """A new random uid, in the form of Kubernetes' uids."""
     return str(uuid.uuid4())
 
 
@@ -141,13 +140,13 @@ class Cluster(CommittingLog, ObjectViews):
                 if not admitted:
                     return results
                 try:
-                    events = self._append_folded(results, admitted, admit_all)
+                    events = self._fold_and_append_atomically(results, admitted, admit_all)
                 except PositionConflict:
                     continue
                 except CannotFold as fault:
                     unfoldable[fault.request] = fault.error  # try again without this request
                     continue
-                self._publish(events)
+                self._notify_and_snapshot(events)
                 return results
 
     def new_batch(self) -> "Batch":

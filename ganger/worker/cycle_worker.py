@@ -112,14 +112,14 @@ class Decider:
     def next_decision_time(self) -> int | None:
         """The next moment at which an entity is due to be scheduled; None: never."""
         state, now = self.cluster.state, self.cluster.clock.now()
-        return earliest(
+        return earliest_time(
             next_decision_time(state, now),
             state.queue.next_incomplete_report_time(now),
             next_stuck_time(state),
         )
 
-    def decide_due(self) -> bool:
-        """Decide and commit; False if nothing was due."""
+    def schedule_due_entities(self) -> bool:
+        """Schedule the Pods and groups that are due, and commit; False if nothing was due."""
         began = time.perf_counter()
         self.behind = False
         first = decide(self.cluster.state, self.cluster.clock.now())
@@ -188,10 +188,10 @@ class Worker(Decider):
             if self.cluster.is_observed:  # a recorder can begin an empty log at any time
                 return False
             return self._step_simulated_components() or (
-                self.limits.decisions > 0 and (self._log_stuck_pods() or self.decide_due())
+                self.limits.decisions > 0 and (self._log_stuck_pods() or self.schedule_due_entities())
             )
 
-    def let_nodes_act(self) -> None:
+    def run_kubelets_and_controllers(self) -> None:
         """Let nodes and controllers do all that is due by now, without scheduling."""
         with self.cluster.lock:
             self._refresh()
@@ -200,7 +200,7 @@ class Worker(Decider):
 
     def next_due(self) -> int | None:
         """The next moment at which something is due without a new event; 0: at once; None: never."""
-        return earliest(self.next_progress_time(), next_bind_deadline(self.cluster.state))
+        return earliest_time(self.next_progress_time(), next_bind_deadline(self.cluster.state))
 
     def next_progress_time(self) -> int | None:
         """`next_due` without the timeouts of assumed Pods. Those repeat for ever if a volume never comes."""
@@ -209,7 +209,7 @@ class Worker(Decider):
         if self._controllers.has_work:
             return 0
         acts, ends = self._kubelet.next_due(self.cluster.state), self._next_pod_gc_time()
-        return earliest(acts, ends, self.next_decision_time() if self.limits.decisions else None)
+        return earliest_time(acts, ends, self.next_decision_time() if self.limits.decisions else None)
 
     def advance(self, clock: VirtualClock, until: int) -> None:
         """Do everything that is due up to `until`, and set the clock to `until`."""
@@ -227,7 +227,7 @@ class Worker(Decider):
 
         Raises Livelock if the steps do not end.
         """
-        steps = bounded_steps(self.cluster.state)
+        steps = count_steps_until_livelock(self.cluster.state)
         while True:
             next(steps)
             if self.step():
@@ -236,7 +236,7 @@ class Worker(Decider):
             if due is None or progress is None:
                 return
             if due < progress:  # a timeout repeats for as long as another Pod runs, which is no livelock
-                steps = bounded_steps(self.cluster.state)
+                steps = count_steps_until_livelock(self.cluster.state)
             clock.advance_to(due)
 
     def _refresh(self) -> None:
@@ -271,7 +271,7 @@ class Worker(Decider):
         if self._pod_gc is None or due is None or due > now:
             return False
         batch = self.cluster.new_batch()
-        cause = self._pod_gc.collect_next_node(self.cluster.state, batch)
+        cause = self._pod_gc.delete_pods_of_next_node(self.cluster.state, batch)
         with suppress(PositionConflict):  # the next step reads the new events and tries again
             self.cluster.append(batch.payloads, actor=podgc.ACTOR, cause=cause, epoch=self.epoch)
         return True
@@ -312,7 +312,7 @@ class Worker(Decider):
         return None if self._pod_gc is None else self._pod_gc.next_due(self.cluster.state)
 
 
-def earliest(*moments: int | None) -> int | None:
+def earliest_time(*moments: int | None) -> int | None:
     """The earliest of `moments`, where None means never."""
     return min((moment for moment in moments if moment is not None), default=None)
 
@@ -359,8 +359,8 @@ class Livelock(GangerError):
     """A simulated cluster makes steps without end, although it gets no requests."""
 
 
-def bounded_steps(state: State) -> Iterator[int]:
-    """Count the steps of such a loop, and raise Livelock after far more steps than the Pods can need.
+def count_steps_until_livelock(state: State) -> Iterator[int]:
+    """Yield step numbers, and raise Livelock after far more steps than the Pods can need.
 
     The bound is quadratic, since the end of each Pod can make all other Pods try again.
     """

@@ -44,13 +44,11 @@ def status_reason(error: GangerError) -> str:
             return "InternalError"
 
 
-def status_code(error: GangerError) -> int:
-    """The HTTP code for `error`, as in Kubernetes."""
+def http_status_code(error: GangerError) -> int:
     return _HTTP_CODES[status_reason(error)]
 
 
 def status_body(error: GangerError) -> dict[str, Any]:
-    """`error` as a Status object."""
     body: dict[str, Any] = {
         "kind": "Status",
         "apiVersion": "v1",
@@ -59,13 +57,13 @@ def status_body(error: GangerError) -> dict[str, Any]:
         "message": str(error),
         "reason": status_reason(error),
     }
-    if isinstance(error, Refused) and (details := _status_details(error)):
+    if isinstance(error, Refused) and (details := _status_details_field(error)):
         body["details"] = details
-    body["code"] = status_code(error)
+    body["code"] = http_status_code(error)
     return body
 
 
-def _status_details(error: Refused) -> dict[str, Any]:
+def _status_details_field(error: Refused) -> dict[str, Any]:
     causes = [
         {"reason": cause.reason, "message": cause.message, "field": cause.field} for cause in error.causes
     ]

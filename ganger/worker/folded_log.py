@@ -63,7 +63,10 @@ class FoldedLog:
         self.jumps = 0
         """How often the State skipped events that are not in the log. Listeners did not get these events."""
         self.is_recording = False
-        """Whether this process records into the log. Then `refresh` leaves `start_over` to the recorder."""
+        """Whether this process records into the log.
+
+        Then `refresh` leaves `reload_after_store_rollback` to the recorder.
+        """
         self.lost_head: LogHead | None = None
         """The head before the store went back, until the log has a gap for it."""
         self.past_totals = PastTotals(samples)
@@ -110,7 +113,10 @@ class FoldedLog:
         return self._reload_position if state is None else state.position
 
     def refresh(self) -> list[Event]:
-        """Fold new events of the log, and return them. If the store went back, `start_over`."""
+        """Fold new events of the log, and return them.
+
+        If the store went back, `reload_after_store_rollback`.
+        """
         with self.lock:
             try:
                 events = list(self._read_events(self.state.position))
@@ -120,12 +126,12 @@ class FoldedLog:
             except StoreWentBack:
                 if self.is_recording:
                     raise
-                self.start_over()
+                self.reload_after_store_rollback()
                 return []
             self._fold_and_publish(events)
             return events
 
-    def start_over(self) -> None:
+    def reload_after_store_rollback(self) -> None:
         """If the store went back, drop the State and fold the log that it has now. Raises StoreError.
 
         `log` becomes a new object. The old object keeps failing, so that no reader mixes two histories.
@@ -186,7 +192,7 @@ class FoldedLog:
         except BaseException:
             self._drop_state(start_position)
             raise
-        self._publish(events)
+        self._notify_and_snapshot(events)
 
     def _drop_state(self, position: int) -> None:
         """Drop the State, which may be half changed. It is computed again for `position` when it is read."""
@@ -195,9 +201,9 @@ class FoldedLog:
 
     def _fold(self, events: Sequence[Event]) -> None:
         state = self.state
-        self.clock.advance_to(fold(state, self.past_totals.follow(state, events)).at)
+        self.clock.advance_to(fold(state, self.past_totals.sample_during_fold(state, events)).at)
 
-    def _publish(self, events: Sequence[Event], *, listing: bool = False) -> None:
+    def _notify_and_snapshot(self, events: Sequence[Event], *, listing: bool = False) -> None:
         """Pass `events`, which are durable and folded, to the listeners. Save a snapshot if one is due."""
         if events:
             self.past_totals.save_pending()
@@ -268,7 +274,7 @@ def open_log(store: "Store", name: str) -> "tuple[EventLog, Snapshots, TimelineS
 
 
 def first_state(log: EventLog) -> State:
-    """The State before the first event of `log`: empty, unless the log is a window of a longer one.
+    """Return an empty State, or the saved one if `log` is a window of a longer log.
 
     Raises CorruptLog if it has a format that this program does not know.
     """

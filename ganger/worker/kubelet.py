@@ -39,7 +39,7 @@ _POD_OF: Mapping[type[Fact], Callable[[Any], str]] = {
 
 
 class Kubelet:
-    """Knows when each Pod starts or ends next. Must see all events of a State.
+    """A simulated kubelet that starts and ends Pods when they are due. It must see all events of a State.
 
     `pods` are the keys of all Pods that may start or end by themselves, if the caller knows them.
     """
@@ -66,12 +66,12 @@ class Kubelet:
         """The time of the next start or end, in microseconds; None if there is none."""
         while self._work_queue:
             at, key = self._work_queue[0]
-            due = _next_transition(state, key)
+            due = _next_transition_time(state, key)
             if due == at:
                 return at
             heapq.heappop(self._work_queue)
             if due is None:
-                self._wait_for_node(state, key)
+                self._track_pod_on_missing_node(state, key)
         return None
 
     def run_due_transitions(self, state: State, batch: Batch, now: int) -> None:
@@ -85,32 +85,32 @@ class Kubelet:
 
     def plan_transition(self, state: State, key: str) -> None:
         """Note when the Pod next starts or ends. `plan_for_events` does that for the Pods of events."""
-        at = _next_transition(state, key)
+        at = _next_transition_time(state, key)
         if at is not None:
             heapq.heappush(self._work_queue, (at, key))
         else:
-            self._wait_for_node(state, key)
+            self._track_pod_on_missing_node(state, key)
 
-    def _wait_for_node(self, state: State, key: str) -> None:
+    def _track_pod_on_missing_node(self, state: State, key: str) -> None:
         """Remember a Pod whose node is missing, for the case that the node is created again."""
         pod = state.pods.get(key)
         if pod is not None and pod.node is not None and pod.node not in state.node_records:
             self._waiting_for_node.setdefault(pod.node, []).append(key)
 
 
-def _next_transition(state: State, key: str) -> int | None:
+def _next_transition_time(state: State, key: str) -> int | None:
     """Return when the Pod next starts or ends; None if it never does."""
     pod = state.pods.get(key)
     if pod is None or pod.node is None:
         return None
     if pod.deletion is not None:
-        return _none_if_too_late(_end_of_grace(state, pod, pod.deletion))
+        return _none_if_beyond_max_time(_termination_end_time(state, pod, pod.deletion))
     if pod.terminal or pod.assumed is not None or pod.node not in state.node_records:
         return None
-    return 0 if pod.phase == "Pending" else _none_if_too_late(_natural_end_time(pod))
+    return 0 if pod.phase == "Pending" else _none_if_beyond_max_time(_natural_end_time(pod))
 
 
-def _end_of_grace(state: State, pod: Pod, deletion: Deletion) -> int | None:
+def _termination_end_time(state: State, pod: Pod, deletion: Deletion) -> int | None:
     """Return when a Pod that is being deleted ends on its node; None if it never does."""
     full = deletion.at + deletion.grace * SECOND
     if pod.deletion_observed:
@@ -139,7 +139,7 @@ def _end_of_run_time(pod: Pod) -> int | None:
     return None if pod.run_us is None or pod.started_us is None else pod.started_us + pod.run_us
 
 
-def _none_if_too_late(at: int | None) -> int | None:
+def _none_if_beyond_max_time(at: int | None) -> int | None:
     return None if at is None or at > LATEST else at
 
 

@@ -31,7 +31,6 @@ class SystemClass(msgspec.Struct, frozen=True):
 
     @property
     def body(self) -> dict[str, Any]:
-        """The whole object."""
         facts = SYSTEM_CLASSES[self.key]
         return {
             "apiVersion": PRIORITY_CLASS.api_version,
@@ -92,7 +91,7 @@ class ObjectViews(FoldedLog):
         """`record` as it appears in `state` at `now`; by default, in the current State and time."""
         if now is None:
             now = self.clock.now() if state is None else state.at
-        return record_at(self.state if state is None else state, record, now)
+        return with_time_based_condition(self.state if state is None else state, record, now)
 
     def list_objects(
         self,
@@ -142,7 +141,7 @@ def manifest_in(event: Event) -> dict[str, Any]:
 
 
 def record_of(state: State, kind: str, key: str) -> Record | None:
-    """Return the State's record of an object; None if it does not exist."""
+    """Return the State's record of a Pod, a group, a node or another object; None if it does not exist."""
     match kind:
         case "Pod":
             return state.pods.get(key)
@@ -196,8 +195,8 @@ def records_of(state: State, kind: str) -> Mapping[str, Record]:
             return state.other_objects.get(kind, {})
 
 
-def record_at(state: State, record: Visible, now: int) -> Visible:
-    """`record` at `now`, with changes that come with time alone."""
+def with_time_based_condition(state: State, record: Visible, now: int) -> Visible:
+    """Return `record` with the Pod condition that it has at `now`, which can change with time alone."""
     return with_current_condition(state, record, now) if isinstance(record, Pod) else record
 
 

@@ -50,17 +50,17 @@ def sample_while_folding(
 
     It is counted where a round time passes between two events, but not soon after position `last`.
     """
-    due = _next_round_time(state.at)
+    due = _next_sample_time(state.at)
     for event in events:
         if event.at > due:
             if state.position >= last + MIN_EVENTS_PER_SAMPLE:
                 last = state.position
                 counted.append(TotalsBetween(last, state.at, event.at, totals_of(state)))
-            due = _next_round_time(event.at)
+            due = _next_sample_time(event.at)
         yield event
 
 
-def _next_round_time(at: int) -> int:
+def _next_sample_time(at: int) -> int:
     """The first round time that is not before `at`."""
     return -(-at // SAMPLE_INTERVAL_US) * SAMPLE_INTERVAL_US
 
@@ -73,7 +73,7 @@ class PastTotals:
         self._new: list[TotalsBetween] = []
         self._last = 0
 
-    def follow(self, state: State, events: Iterable[Event]) -> Iterable[Event]:
+    def sample_during_fold(self, state: State, events: Iterable[Event]) -> Iterable[Event]:
         """Pass on `events` to be folded into the current `state`, and sample its totals for
         `save_pending`.
         """

@@ -68,7 +68,7 @@ class Peers:
         self._steady = steady
         self._seen: dict[str, tuple[int | None, float]] = {}
 
-    def has_gone(self, name: str, beat: int | None, ttl_s: float = TTL_S) -> bool:
+    def has_process_ended(self, name: str, beat: int | None, ttl_s: float = TTL_S) -> bool:
         """Whether the process `name`, whose heartbeat is now `beat`, has ended."""
         if has_local_process_ended(name):
             return True

@@ -32,7 +32,7 @@ class PodGC:
         gone = self._missing_nodes(state)
         return min((since.at + QUARANTINE for since in gone.values()), default=None)
 
-    def collect_next_node(self, state: State, batch: Batch) -> int:
+    def delete_pods_of_next_node(self, state: State, batch: Batch) -> int:
         """Put into `batch` the end of all Pods on the node that is due first; return the event that deleted
         the node."""
         node, since = min(self._missing_nodes(state).items(), key=lambda each: (each[1].at, each[0]))

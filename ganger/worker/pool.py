@@ -128,14 +128,13 @@ class Pool:
         self._work_queue.add_after(_SEARCH_ITEM)
 
     def start(self, threads: int = THREADS) -> None:
-        """Start the threads."""
         self._threads = [
             Thread(target=self._run_worker_thread, name=f"worker-{n}", daemon=True) for n in range(threads)
         ]
         self._threads.append(Thread(target=self._send_heartbeats, name="heartbeat", daemon=True))
         for thread in self._threads:
             thread.start()
-        self._unsubscribe = self._store.change_feed.subscribe(self._on_append)
+        self._unsubscribe = self._store.change_feed.subscribe(self._enqueue_on_append)
 
     def stop(self) -> None:
         """Stop after the current steps, and release the leases."""
@@ -160,7 +159,7 @@ class Pool:
         if name is None:
             return False
         try:
-            delay_s = self._find_unsettled_clusters() if name == _SEARCH_ITEM else self._step_cluster(name)
+            delay_s = self._enqueue_unsettled_clusters() if name == _SEARCH_ITEM else self._step_cluster(name)
             if delay_s is not None:
                 self._work_queue.add_after(name, delay_s)
             self._clear_backoff(name)
@@ -196,7 +195,7 @@ class Pool:
             else:
                 missed = False
 
-    def _on_append(self, stream: str, position: int) -> None:
+    def _enqueue_on_append(self, stream: str, position: int) -> None:
         """Plan the work on `stream`, which has grown to `position`. Called by the store's change feed."""
         if self._only not in (None, stream) or any(
             stream in each for each in (self._elsewhere, self.paused, self.ended)
@@ -210,26 +209,28 @@ class Pool:
 
     # Which clusters to work on
 
-    def _find_unsettled_clusters(self) -> float:
+    def _enqueue_unsettled_clusters(self) -> float:
         """Plan the clusters that need work and have no worker; return the seconds until the next search."""
         if self._only is None:
-            self._release_settled()
+            self._release_settled_leases()
         elsewhere = set()
-        for found in leases_of_streams_with_work(self._store):
-            name = found.stream
+        for status in leases_of_streams_with_work(self._store):
+            name = status.stream
             if self._only not in (None, name) or name in self.ended:
                 continue
             job = self._jobs.get(name)
             # The lease belongs to this process, or it is free or abandoned, or a running process has it.
-            if job is not None and job.lease is not None and job.lease.epoch >= found.epoch:
-                self._replan_cluster(name, job, found)
-            elif found.holder in (None, self.name) or self._peers.has_gone(found.holder, found.beat):
-                self._abandoned[name] = found.epoch
+            if job is not None and job.lease is not None and job.lease.epoch >= status.epoch:
+                self._replan_cluster(name, job, status)
+            elif status.holder in (None, self.name) or self._peers.has_process_ended(
+                status.holder, status.beat
+            ):
+                self._abandoned[name] = status.epoch
                 self._work_queue.add_after(name)
             else:
                 elsewhere.add(name)
                 if name == self._only and name not in self._elsewhere:
-                    log.warning("%s; waiting until it stops", LeaseHeld(name, holder=found.holder))
+                    log.warning("%s; waiting until it stops", LeaseHeld(name, holder=status.holder))
         self._elsewhere = elsewhere
         if self._only is not None and self._only not in elsewhere | self.ended.keys():
             self._work_queue.add_after(self._only)
@@ -242,7 +243,7 @@ class Pool:
         elif (wait_s := job.seconds_until_due()) is not None:
             self._work_queue.add_after(name, wait_s)
 
-    def _release_settled(self) -> None:
+    def _release_settled_leases(self) -> None:
         """Release the leases of clusters that settled some time ago, in one transaction."""
         # Claim each cluster, so that no thread works on it, and then check again that it is still settled.
         settled = {
@@ -288,7 +289,7 @@ class Pool:
             self._release_lease(name)
             return None
         if not has_progressed:
-            return self._note_idle(job, worker)
+            return self._record_idle_cluster(job, worker)
         job.settled_s = None
         # Continue at once, unless a caller is using the cluster and the worker is not behind.
         if not worker.cluster.lock.is_locked or worker.behind:
@@ -305,7 +306,7 @@ class Pool:
             return acquire(self._store, name, self.name, abandoned=abandoned_epoch)
         return None
 
-    def _note_idle(self, job: _ClusterWork, worker: Worker) -> float | None:
+    def _record_idle_cluster(self, job: _ClusterWork, worker: Worker) -> float | None:
         """Update the job of a cluster in which nothing is due; return the seconds until something is."""
         with worker.cluster.lock:
             state = worker.cluster.state

@@ -63,7 +63,7 @@ class RequestBatcher:
             self._waiting.append(pending)
             if not self._busy:
                 self._busy = True
-                self._threads.submit(self._process_next_group)
+                self._threads.submit(self._process_next_transaction)
         return pending.answer
 
     def close(self) -> None:
@@ -72,18 +72,17 @@ class RequestBatcher:
             self._closed = True
             self._changed.wait_for(lambda: not self._busy)
 
-    def _process_next_group(self) -> None:
+    def _process_next_transaction(self) -> None:
         """Answer the oldest requests, then plan the next transaction if there are more."""
-        self._execute_group(self._next_group())
+        self._execute_and_answer(self._take_next_requests())
         with self._changed:
             if self._waiting:
-                self._threads.submit(self._process_next_group)
+                self._threads.submit(self._process_next_transaction)
             else:
                 self._busy = False
                 self._changed.notify_all()
 
-    def _next_group(self) -> list[_PendingRequest]:
-        """Take the oldest requests for one transaction."""
+    def _take_next_requests(self) -> list[_PendingRequest]:
         group: list[_PendingRequest] = []
         named: set[str] = set()
         with self._changed:
@@ -94,11 +93,11 @@ class RequestBatcher:
                     named.add(pending.about)
         return group
 
-    def _execute_group(self, group: list[_PendingRequest]) -> None:
+    def _execute_and_answer(self, group: list[_PendingRequest]) -> None:
         try:
             with self._cluster.lock:
                 results = self._cluster.execute_requests([pending.request for pending in group])
-                answers = [self._build_result(*pair) for pair in zip(group, results, strict=True)]
+                answers = [self._build_reply(*pair) for pair in zip(group, results, strict=True)]
         except Exception as error:  # noqa: BLE001 — raised in every caller's thread
             for pending in group:
                 if pending.answer.set_running_or_notify_cancel():
@@ -112,7 +111,7 @@ class RequestBatcher:
             else:
                 pending.answer.set_result(answer)
 
-    def _build_result(
+    def _build_reply(
         self, pending: _PendingRequest, result: RequestOutcome | Exception
     ) -> RequestReply | Exception:
         """The answer to one request. An error here does not affect other requests."""

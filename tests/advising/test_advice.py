@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from ganger.advising import adviser, second_scheduler
+from ganger.advising import adviser, shadow_scheduler
 from ganger.advising.adviser import INCOMPLETE_AFTER_US, TIME_SLICE_US, Adviser
 from ganger.domain.describing.advice import advice_on_entity
 from ganger.domain.kube.kinds import POD
@@ -113,7 +113,7 @@ def test_slow_adviser_gives_one_advice_per_call_and_defers_the_rest(
         record.clock.advance_to(record.clock.now() + TIME_SLICE_US)
         return advice_on_entity(*question)
 
-    monkeypatch.setattr(second_scheduler, "advice_on_entity", slowly)
+    monkeypatch.setattr(shadow_scheduler, "advice_on_entity", slowly)
     monkeypatch.setattr(adviser, "MAX_BACKLOG", most_unseen)
     first = record.see(*(refused(pod(name, cpu="9")) for name in "abc"), node("n2"))
     assert [len(each) for each in (first, record.see(), record.see(), record.see())] == [1, 1, 1, 0]

@@ -9,7 +9,7 @@ from ganger.domain.kube.messages import GATED_MESSAGE
 from ganger.domain.log.events import DIFFERS, Advised
 from ganger.domain.state.conditions import pod_condition_messages
 from ganger.replay.replay import StoredLog, replay
-from ganger.simulate.scenarios import normalize_message, strip_tree_wording
+from ganger.simulate.scenarios import normalize_message, strip_composite_group_wording
 from ganger.store.engine import Store
 from support.running.advising import Advising
 from support.running.observed import FOREIGN, NATIVE, RECORDINGS, FirstRefusal, first_refusals, read_changes
@@ -26,7 +26,9 @@ def _gated(real: FirstRefusal, _: str, record: Advising) -> bool:
 
 def _names_the_parent(real: FirstRefusal, text: str, _: Advising) -> bool:
     """A listed difference: ganger has the text of Kubernetes 1.38."""
-    return text.startswith("parent composite pod group") and strip_tree_wording(text) == real.message
+    return (
+        text.startswith("parent composite pod group") and strip_composite_group_wording(text) == real.message
+    )
 
 
 def _equal_nodes(real: FirstRefusal, text: str, _: Advising) -> bool:

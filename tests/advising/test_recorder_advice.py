@@ -46,10 +46,10 @@ def test_advice_is_due_only_while_needed_kinds_are_listed_and_watched(
     gaps = GapTracker()
     advice = RecorderAdvice(record.cluster, gaps, [NODES, GROUPS, EVENTS])
     for arrival in arrivals:
-        advice.on_arrival(arrival)
+        advice.track_listed_scopes(arrival)
         if isinstance(arrival, WatchBroke):
-            gaps.on_watch_broken(arrival)
-    assert len(advice.due_advice()) == expected
+            gaps.open_or_extend_gap(arrival)
+    assert len(advice.compute_advice_if_current()) == expected
 
 
 def test_adviser_error_is_logged_and_advice_resumes_after_a_pause(
@@ -58,23 +58,23 @@ def test_adviser_error_is_logged_and_advice_resumes_after_a_pause(
     advice = RecorderAdvice(record.cluster, GapTracker(), ())
     with pytest.MonkeyPatch.context() as patch:
         patch.delattr(State, "pending_pods_of")
-        assert advice.due_advice() == []
+        assert advice.compute_advice_if_current() == []
     assert "pending_of" in caplog.text
-    assert advice.due_advice() == []
+    assert advice.compute_advice_if_current() == []
     record.clock.advance_to(record.clock.now() + PAUSE_AFTER_ERROR_US)
-    assert len(advice.due_advice()) == 1
+    assert len(advice.compute_advice_if_current()) == 1
 
 
 def test_broken_job_watch_is_an_obstacle_to_binding_but_not_to_advice(record: Advising) -> None:
     """A kind that was never listed has no gap."""
     gaps, jobs = GapTracker(), Scope("jobs.batch", "Job")
     advice = RecorderAdvice(record.cluster, gaps, [jobs])
-    advice.on_arrival(broke := WatchBroke(jobs, 1, "unreachable", "internal error"))
-    assert (advice.staleness_obstacle() is None, len(advice.due_advice())) == (False, 1)
-    advice.on_arrival(ListEnded(jobs, "1"))
-    assert advice.staleness_obstacle() is None
-    advice.on_arrival(broke)
-    gaps.on_watch_broken(broke)
-    assert advice.staleness_obstacle() is not None
-    gaps.on_watch_resumed(jobs, 2)
-    assert advice.staleness_obstacle() is None
+    advice.track_listed_scopes(broke := WatchBroke(jobs, 1, "unreachable", "internal error"))
+    assert (advice.find_stale_log_obstacle() is None, len(advice.compute_advice_if_current())) == (False, 1)
+    advice.track_listed_scopes(ListEnded(jobs, "1"))
+    assert advice.find_stale_log_obstacle() is None
+    advice.track_listed_scopes(broke)
+    gaps.open_or_extend_gap(broke)
+    assert advice.find_stale_log_obstacle() is not None
+    gaps.end_gap_of_scope(jobs, 2)
+    assert advice.find_stale_log_obstacle() is None

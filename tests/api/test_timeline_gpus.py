@@ -7,7 +7,7 @@ from ganger.cli.text.timeline import render_timeline
 from ganger.domain.kube.times import SECOND
 from ganger.history.timeline import build_timeline
 from ganger.report import gpu_time_series
-from ganger.report.gpu_time_series import timeline_with_gpus
+from ganger.report.gpu_time_series import add_gpu_counts_to_timeline
 from support.objects.build import node, pod
 from support.objects.mixed_gpus import job_with, node_objects
 from support.running.api_world import GANGER_V1, NODES, PODS, Api
@@ -42,7 +42,7 @@ def test_home_page_chart_defaults_to_physical_gpu_cards(sliced: Api) -> None:
 @pytest.mark.parametrize(("phases", "is_shown"), [((), True), (("Unbound",) * 3, False)])
 def test_text_timeline_shows_gpu_cards_only_if_they_differ_from_resources(phases, is_shown, tmp_path) -> None:
     with observed(tmp_path, added(*node_objects("whole"), *job_with("whole", "a", 3, *phases))) as cluster:
-        found = timeline_with_gpus(cluster, build_timeline(cluster))
+        found = add_gpu_counts_to_timeline(cluster, build_timeline(cluster))
     assert msgspec.to_builtins(found.moments[-1].gpus) == {"allocatable": 8, "inUse": 0, "waiting": 6}
     assert ("GPU cards  0 of 8 in use, 6 waiting" in render_timeline(found).plain) is is_shown
 

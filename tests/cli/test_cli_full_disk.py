@@ -11,7 +11,7 @@ from unittest.mock import patch
 import pytest
 import yaml
 
-from ganger.cli.commands.test import write_junit
+from ganger.cli.commands.test import write_junit_xml
 from ganger.store.engine import open_store
 from ganger.store.errors import StoreLocked
 from ganger.store.log import EventLog
@@ -109,7 +109,7 @@ def test_full_disk_error_names_the_output_file_and_preserves_the_old_one(ganger,
 
 def test_full_disk_leaves_no_partial_junit_file(folder):
     with full_disk(10), pytest.raises(OSError, match=r"/out\.xml"):
-        write_junit(folder / "out.xml", [])
+        write_junit_xml(folder / "out.xml", [])
     assert list(folder.iterdir()) == []
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from ganger.advising.unjudged_reasons import sanitized_reasons
+from ganger.advising.unmodelled_reasons import sanitized_reasons
 from ganger.domain.kube.kinds import CLAIM_KINDS, NODE, POD, PRIORITY_CLASS, Kind
 from ganger.domain.workloads.read_scope import (
     describe_forbidden_kinds,

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.cli.commands.test import parse_keywords
+from ganger.cli.commands.test import parse_keyword_expression
 from ganger.cli.console import align_columns
 from ganger.domain.kube.ages import format_age, format_duration
 from ganger.domain.kube.times import SECOND, rfc3339
@@ -67,13 +67,13 @@ def test_age_without_a_timestamp_prints_unknown() -> None:
 def test_keyword_expressions_match_with_and_or_not_and_parentheses(
     text: str, name: str, selected: bool
 ) -> None:
-    assert parse_keywords(text)(name) is selected
+    assert parse_keyword_expression(text)(name) is selected
 
 
 @pytest.mark.parametrize("text", ["", "a b", "a and", "(a", "a)", "not", "or a b"])
 def test_parse_keywords_rejects_malformed_expressions(text: str) -> None:
     with pytest.raises(ValueError, match=r"\S"):
-        parse_keywords(text)
+        parse_keyword_expression(text)
 
 
 def test_table_columns_align_without_trailing_spaces() -> None:

@@ -124,6 +124,6 @@ def test_wait_fails_if_the_server_stops_answering(tmp_path, monkeypatch, stop):
     with serving(tmp_path) as server:
         server.post(PODS, pod_for("alone"))
         target = NameQuery(("pod/alone",), "default", True)
-        question = waiting.RepeatedQuestion(Settings("", "default"), server.url, target, 0, None)
+        question = waiting.WhyPoller(Settings("", "default"), server.url, target, 0, None)
         with pytest.raises(CannotDo, match="cannot tell any longer whether it starts"):
             waiting.wait_for_start(question, math.inf, lambda _: server.process.send_signal(stop))

@@ -12,7 +12,7 @@ import ganger as library
 from ganger.domain.errors import GangerError
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.dry_run import DryRunSender
-from ganger.sources.api_server.opening import find_access
+from ganger.sources.api_server.opening import resolve_cluster_access
 from ganger.sources.http_client.transport import Transport
 from support.api_servers.real_api_server import ASSETS, needs_assets, wait_until
 from support.api_servers.shared_planes import shared_api_server
@@ -193,7 +193,7 @@ def test_server_dry_run_accepts_the_manifests_that_kubectl_accepts(ask, plane, g
     assert NOT_ASKED not in result.out
     if given["kind"] in ("Deployment", "Sweep", "CronJob"):  # the others have generated or ignored fields
         expected = json.loads(kubectl_apply(plane[1], [given], "--dry-run=server", "-o", "json").stdout)
-        with closing(ApiClient(find_access(kubeconfig=plane[1]))) as client:
+        with closing(ApiClient(resolve_cluster_access(kubeconfig=plane[1]))) as client:
             assert DryRunSender(client, "default", ()).send(given).manifest["spec"] == expected["spec"]
     else:
         assert kubectl_apply(plane[1], [given], "--dry-run=server").returncode == 0

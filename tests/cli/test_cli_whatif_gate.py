@@ -9,7 +9,7 @@ import yaml
 
 import ganger as library
 from ganger.cli.source.client import Client
-from ganger.whatif.unknown_kinds import is_unknown_job
+from ganger.whatif.unknown_kinds import is_job_of_unknown_kind
 from support.objects.build import node, pod
 from support.running.threaded_server import serving
 
@@ -158,7 +158,7 @@ def test_manifest_of_an_unknown_kind_is_rejected_without_a_name(ask):
     ],
 )
 def test_unknown_kind_counts_as_job_if_it_has_containers_or_resources(manifest, expected):
-    assert is_unknown_job(manifest) is expected
+    assert is_job_of_unknown_kind(manifest) is expected
 
 
 def test_library_whatif_cannot_tell_whether_an_unknown_kind_starts(folder):

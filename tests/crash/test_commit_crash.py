@@ -20,7 +20,7 @@ from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
 from support.commands.forking import Forked
 from support.objects.build import VIRTUAL_START_US, Manifest, group, node, pod
-from support.objects.memory_clusters import missed_retries
+from support.objects.memory_clusters import entities_with_missed_retry
 from support.suite.rounds import rounds
 
 pytestmark = pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork and SIGKILL")
@@ -107,7 +107,7 @@ def finish(store: Store, stream: str) -> dict[str, tuple[str | None, str]]:
         assert worker.step()  # bindings that nobody has carried out come first
         assert all(cluster.state.pods[key].phase == "Running" for key in unfinished)
     worker.settle(clock)
-    assert missed_retries(cluster.state, clock.now()) == []
+    assert entities_with_missed_retry(cluster.state, clock.now()) == []
     assert replay(StoredLog(cluster.log)).same  # which checks the chain, too
     return outcome(cluster.state)
 

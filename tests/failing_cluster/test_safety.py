@@ -6,7 +6,7 @@ from failing_cluster.jobs import Job, JobController
 from failing_cluster.kubelets import Fault, Kubelets
 from failing_cluster.objects import HOUR, MINUTE, Objects
 from failing_cluster.safety import SafetyJudge, Violation
-from ganger.schedule.api_requests import WriteRequest, pod_path
+from ganger.schedule.api_requests import WriteRequest, pod_api_path
 from support.api_servers.unreliable_api_server import UnreliableApiServer
 
 
@@ -26,11 +26,11 @@ class JudgedCluster:
 
     def bind(self, pod, node, query=""):
         binding = {"metadata": {"annotations": {}}, "target": {"name": node}}
-        self._request("POST", f"{pod_path(pod)}/binding{query}", binding)
+        self._request("POST", f"{pod_api_path(pod)}/binding{query}", binding)
 
     def evict(self, victim, node, preemptor):
         self.bind(preemptor, node, "?dryRun=All")
-        self._request("DELETE", pod_path(victim), None)
+        self._request("DELETE", pod_api_path(victim), None)
 
     def _request(self, method, path, body):
         self.server.send(WriteRequest(method, path, body))

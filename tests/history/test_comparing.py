@@ -1,4 +1,4 @@
-"""`compare_moments`: the differences of a cluster between two points in time."""
+"""`diff_cluster_between`: the differences of a cluster between two points in time."""
 
 from collections.abc import Callable
 
@@ -6,7 +6,7 @@ import pytest
 
 from ganger.domain.describing.difference import StateDifference
 from ganger.domain.kube.times import SECOND
-from ganger.history.diff import compare_moments
+from ganger.history.diff import diff_cluster_between
 from ganger.history.times.moments import Moment
 from ganger.store.engine import Store
 from support.objects.build import VIRTUAL_START_US, composite, group, node, pod
@@ -28,7 +28,7 @@ def _diff_after(live: Live, change: Callable[[Live], object]) -> StateDifference
     then = Moment(live.position, live.clock.now())
     change(live)
     live.settle()
-    return compare_moments(live.cluster, then)
+    return diff_cluster_between(live.cluster, then)
 
 
 def _changed_fields(found: StateDifference) -> dict[str, tuple[str, Fields]]:
@@ -150,7 +150,7 @@ def test_compare_lists_entities_whose_scheduling_queue_lane_changed(live: Live) 
 
 def test_elapsed_time_alone_moves_gang_from_backoff_to_unschedulable(live: Live) -> None:
     at = live.position
-    (moved,) = compare_moments(
+    (moved,) = diff_cluster_between(
         live.cluster, Moment(at, VIRTUAL_START_US + SECOND // 2), Moment(at, VIRTUAL_START_US + 60 * SECOND)
     ).lanes
 

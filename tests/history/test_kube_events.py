@@ -7,7 +7,7 @@ import pytest
 from ganger.domain.describing.kube_events import HOUR, KubeEvent
 from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.log import events as ev
-from ganger.history.kube_events import as_core_v1_event, as_events_k8s_io, events_about_pod, recent_events
+from ganger.history.kube_events import as_core_v1_event, as_events_k8s_io_v1, events_about_pod, recent_events
 from ganger.store.engine import Store
 from support.objects.build import VIRTUAL_START_US, Manifest, group, node, pod
 from support.objects.strategies import priority_class
@@ -125,7 +125,7 @@ def test_repeated_event_has_same_series_in_core_and_events_k8s_io_apis(live: Liv
     _retry_gang_for(live, 20)
     once, again = events_about_pod(live.cluster, "default/a")
     assert (once.count, again.count) == (1, 4)
-    core, newer = as_core_v1_event(again), as_events_k8s_io(again)
+    core, newer = as_core_v1_event(again), as_events_k8s_io_v1(again)
     assert (
         core["series"]
         == newer["series"]

@@ -8,8 +8,8 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.plan.file_load import read_load_from_file
 from ganger.plan.load import LoadWorkload
-from ganger.plan.node_pool import describe_nodes_column, pool_of_nodes_like, with_generated_nodes
-from ganger.plan.run import run_load
+from ganger.plan.node_pool import nodes_column_footnote, pool_of_nodes_like, with_generated_nodes
+from ganger.plan.run import simulate_load
 from ganger.simulate.simulate import simulate
 from ganger.simulate.traces import GPU, read_trace
 from ganger.worker.clocks import VirtualClock
@@ -37,7 +37,7 @@ def load_of(folder, jobs, nodes="name,gpu\nn,8"):
 )
 def test_csv_times_priorities_and_cpu_columns_give_expected_max_wait(tmp_path, jobs, longest_s):
     load, notes = load_of(tmp_path, jobs)
-    ran = run_load(load, load.nodes, SchedulerConfigured(), policy="", count=1)
+    ran = simulate_load(load, load.nodes, SchedulerConfigured(), policy="", count=1)
     assert (ran.never_started, notes) == (0, ())
     assert ran.wait_seconds.max == pytest.approx(longest_s, abs=0.06)
 
@@ -73,5 +73,5 @@ def test_jobs_csv_without_nodes_gets_enough_nodes_for_peak_demand(tmp_path):
 
 def test_nodes_with_different_gpu_models_are_in_different_pools(tmp_path):
     load, _ = load_of(tmp_path, f"{JOBS}\na,0,5,8", "name,gpu,gpu_model\na,8,A100\nh,8,H100")
-    said = describe_nodes_column(load, pool_of_nodes_like(load, "h"))
+    said = nodes_column_footnote(load, pool_of_nodes_like(load, "h"))
     assert said == "NODES counts the nodes like h (H100). Each run also has 1 other node."

@@ -8,7 +8,7 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import PodTimes, PodUpdated
 from ganger.plan.load import drop_jobs_fitting_no_node
-from ganger.plan.node_pool import default_node_pool, describe_nodes_column, pool_of_nodes_like
+from ganger.plan.node_pool import default_node_pool, nodes_column_footnote, pool_of_nodes_like
 from ganger.plan.withdrawals import Withdrawn
 from ganger.testing.manifests import node, pod, priority_class
 from ganger.worker.clocks import VIRTUAL_START_US
@@ -33,7 +33,7 @@ def test_node_joins_at_recorded_time_unless_run_has_fixed_node_count(sqlite_stor
     load = LiveRun(sqlite_store, first, *two_jobs()).then(40, second).then(500).load()
     assert (run(load).wait_seconds.max, run(load).gpu_use) == (40, round(200 / 240, 3))
     assert [run(load, count=count).wait_seconds.max for count in (1, 2, 3)] == [100, 0, 0]
-    assert "whole run" in describe_nodes_column(load, pool_of_nodes_like(load, None))
+    assert "whole run" in nodes_column_footnote(load, pool_of_nodes_like(load, None))
 
 
 @pytest.mark.parametrize("spec", [{"unschedulable": True}, LEAVING], ids=["cordoned", "tainted"])

@@ -14,7 +14,7 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE, RESOURCE_FLAVOR
 from ganger.plan.load import CannotPlan
 from ganger.plan.recorded_load import LoadBuilder, read_load_from_store
-from ganger.plan.run import run_load
+from ganger.plan.run import simulate_load
 from ganger.plan.saved_load import read_load_from_dump
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.listed_cluster import ListedCluster
@@ -23,7 +23,7 @@ from tests.report.test_job_tracker import DAY, day
 
 
 def run(load, nodes=None):
-    return run_load(load, nodes or load.nodes, SchedulerConfigured(), policy="kube-scheduler", count=0)
+    return simulate_load(load, nodes or load.nodes, SchedulerConfigured(), policy="kube-scheduler", count=0)
 
 
 @pytest.fixture(scope="module")
@@ -55,7 +55,9 @@ def test_waits_and_run_times_from_kueue_record_match_measured_times(load):
         )
         times = [each.run_us / SECOND for each in (*job.pods, *job.later) for _ in range(each.count)]
         assert times == pytest.approx([int(real["runs"])] * int(real["pods"]), abs=0.3)
-    assert {shape.node_selector for shape in load.pod_shapes().values()} == {()}, "the flavor's pool is gone"
+    assert {shape.node_selector for shape in load.pod_shapes_by_template().values()} == {()}, (
+        "the flavor's pool is gone"
+    )
     assert {each.at_us for each in load.queues} == {load.begin_us}
     assert load.delays.release_us == pytest.approx(1.1 * SECOND, abs=0.1 * SECOND)
 

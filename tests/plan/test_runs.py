@@ -9,12 +9,12 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.stored_manifests import RUN_SECONDS, parse_pod_template_spec
 from ganger.history.times.moments import Moment
-from ganger.plan.goal import WaitGoal, fewest_sufficient_nodes, next_node_counts
+from ganger.plan.goal import WaitGoal, fewest_sufficient_nodes, node_counts_to_try_next
 from ganger.plan.load import CannotPlan, drop_jobs_fitting_no_node, load_of_trace
 from ganger.plan.node_pool import nodes_for_run, pool_of_nodes_like
 from ganger.plan.plan import CapacityPlanner
 from ganger.plan.recorded_load import read_load_from_store
-from ganger.plan.run import run_load
+from ganger.plan.run import simulate_load
 from ganger.plan.waits import summarize_waits
 from ganger.report.projection import build_projection
 from ganger.simulate.simulate import simulate
@@ -34,7 +34,7 @@ POLICIES = {name: default_policy_config(name) for name in ("gpu", "kube-schedule
 
 def run(load, policy="gpu", count=None, like=None):
     chosen = load.nodes if count is None else nodes_for_run(load, pool_of_nodes_like(load, like), count)
-    return run_load(load, chosen, POLICIES[policy], policy=policy, count=len(chosen))
+    return simulate_load(load, chosen, POLICIES[policy], policy=policy, count=len(chosen))
 
 
 @pytest.mark.parametrize("seed", range(rounds(1, ci=3)))
@@ -256,7 +256,7 @@ def test_node_count_search_ends_where_one_node_fewer_misses_the_goal(first, miss
     wanted = [first]
     while wanted:
         met |= {nodes: nodes >= 40 and nodes not in missed for nodes in wanted}
-        wanted = next_node_counts(met, most=500)
+        wanted = node_counts_to_try_next(met, most=500)
     if len(missed) == 1000:
         assert (fewest_sufficient_nodes(met), max(met)) == (None, 500)
     else:

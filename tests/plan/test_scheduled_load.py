@@ -3,7 +3,7 @@
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.plan.recorded_load import read_load_from_store
-from ganger.plan.run import run_load
+from ganger.plan.run import simulate_load
 from support.objects.leaders import job_of_set
 from tests.schedule.test_followers import Racks
 from tests.schedule.test_gang_terms import DELETED, Gang
@@ -30,10 +30,14 @@ def test_jobset_leader_gets_the_rack_node_selector_of_its_followers(sqlite_store
     world.bind(*units[0].followers("b"), *units[1].followers("c"))
     load = read_load_from_store(stored_cluster(world, sqlite_store), None, None)
     racks = {
-        job.name: [value for each in job.pods for _, value in load.pod_shapes()[each.template].node_selector]
+        job.name: [
+            value
+            for each in job.pods
+            for _, value in load.pod_shapes_by_template()[each.template].node_selector
+        ]
         for job in load.jobs
     }
     assert racks == {"Job/default/train-w-0": ["b"] * 3, "Job/default/train-w-1": ["c"] * 3}
     assert sum(load.left_out.values()) == 1
-    run = run_load(load, load.nodes, SchedulerConfigured(gpu=GpuPolicy()), policy="gpu", count=8)
+    run = simulate_load(load, load.nodes, SchedulerConfigured(gpu=GpuPolicy()), policy="gpu", count=8)
     assert (run.jobs, run.never_started) == (2, 0), "the two Jobs are in one gang"

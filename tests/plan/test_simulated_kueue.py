@@ -14,7 +14,7 @@ from ganger.plan.load import KueueChange, KueueDelays, LoadNode, LoadWorkload, l
 from ganger.plan.queues.jobs import QueuedJobs
 from ganger.plan.queues.kueue import SimulatedKueue
 from ganger.plan.queues.limits import inadmissible_job_reasons, unmodelled_queue_features
-from ganger.plan.run import run_load
+from ganger.plan.run import simulate_load
 from ganger.plan.waits import summarize_waits
 from ganger.simulate.traces import GPU, Trace, TraceJob
 from ganger.testing.manifests import node
@@ -58,7 +58,7 @@ def load_of(queues, jobs, nodes=4, **fields):
 
 
 def run(load, policy="kube-scheduler"):
-    return run_load(load, load.nodes, default_policy_config(policy), policy=policy, count=0)
+    return simulate_load(load, load.nodes, default_policy_config(policy), policy=policy, count=0)
 
 
 def assert_waits(load, waits, preemptions=0):
@@ -282,7 +282,7 @@ def test_admissions_never_exceed_quota_borrowing_or_lending_limits(jobs, data, i
     for number, each in enumerate(load.jobs):
         kueue.submit(queued.workload_of(each, number))
     left = set(range(len(jobs)))
-    while dues := [due for due in (kueue.next_due(), *ends.values()) if due is not None]:
+    while dues := [due for due in (kueue.next_timer_time(), *ends.values()) if due is not None]:
         for number in [number for number, end in ends.items() if end == min(dues)]:
             kueue.finish_workload(f"/{number}", ends.pop(number))
             left.remove(number)

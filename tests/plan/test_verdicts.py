@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import canonical_json
-from ganger.plan.goal import WaitGoal, compare_with_record, describe_model_mismatch
+from ganger.plan.goal import WaitGoal, describe_model_mismatch, recorded_and_simulated_waits
 from ganger.plan.job_sets import split_jobs_for_goal
 from ganger.plan.load import KueueChange, LoadWorkload
 from ganger.plan.node_pool import pool_of_nodes_like
@@ -69,7 +69,7 @@ def test_job_whose_queue_has_no_flavor_for_the_pool_is_not_counted():
 def test_run_is_flagged_when_its_waits_differ_much_from_recorded_waits(real, ran, limit, is_far):
     load = load_of([TraceJob(wait_s=real)])
     load = replace(load, end_us=load.begin_us + 1000 * SECOND)
-    compared = compare_with_record(load, [0], {} if ran is None else {0: ran * SECOND}, "queue")
+    compared = recorded_and_simulated_waits(load, [0], {} if ran is None else {0: ran * SECOND}, "queue")
     assert (describe_model_mismatch(WaitGoal("p95", limit), compared) is not None) == is_far
 
 

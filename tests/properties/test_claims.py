@@ -22,7 +22,7 @@ from ganger.store.engine import Store
 from ganger.testing.actions import Apply, ConfigureScheduler, perform
 from ganger.testing.machine import ClusterMachine
 from ganger.testing.manifests import configuration
-from ganger.testing.memory_cluster import MemoryCluster, missed_retries
+from ganger.testing.memory_cluster import MemoryCluster, entities_with_missed_retry
 from ganger.why.question import why
 from ganger.worker.cluster import Cluster
 from support.objects.claiming import random_changes
@@ -47,7 +47,7 @@ def test_decisions_are_atomic_and_never_allocate_a_device_or_volume_twice(seed: 
             cluster.append(*decision.payloads)
             check_atomic(cluster.state, decision)
             check_no_double_allocation(cluster.state)
-        assert missed_retries(cluster.state, cluster.now) == []
+        assert entities_with_missed_retry(cluster.state, cluster.now) == []
         assert encode_state(fold(restored, cluster.events[restored.position :])) == encode_state(
             cluster.state
         )

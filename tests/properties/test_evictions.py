@@ -17,7 +17,7 @@ from ganger.domain.state.snapshots.codec import copy_state, decode_state, encode
 from ganger.domain.state.state import State
 from support.comparing.decision_invariants import check_preemption_helps
 from support.objects.build import Manifest, group, node, pod
-from support.objects.memory_clusters import MemoryCluster, missed_retries
+from support.objects.memory_clusters import MemoryCluster, entities_with_missed_retry
 
 CLASSES = {"low": 10, "mid": 20, "high": 30}
 NODES = ("n0", "n1", "n2")
@@ -171,9 +171,9 @@ def check_crowded_cluster(random: Random, steps: int, rules: float) -> MemoryClu
             _decide_all(pods_on_nodes.cluster)
         if random.random() < 0.3:
             _settle(pods_on_nodes.cluster)
-            assert missed_retries(pods_on_nodes.cluster.state, pods_on_nodes.cluster.now) == []
+            assert entities_with_missed_retry(pods_on_nodes.cluster.state, pods_on_nodes.cluster.now) == []
     _settle(pods_on_nodes.cluster)
-    assert missed_retries(pods_on_nodes.cluster.state, pods_on_nodes.cluster.now) == []
+    assert entities_with_missed_retry(pods_on_nodes.cluster.state, pods_on_nodes.cluster.now) == []
     assert encode_state(pods_on_nodes.cluster.state) == encode_state(
         fold(State(), pods_on_nodes.cluster.events)
     )

@@ -17,8 +17,8 @@ from ganger.replay.exporting.log_window import batch_boundary_after
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import open_store
 from ganger.testing.actions import Action, Wait, perform
-from ganger.testing.strategies import CLASSES, actions, node_manifests, waits
-from ganger.whatif.forking.forks import advance_together, create_forks
+from ganger.testing.strategies import CLASSES, actions, node_manifests, wait_steps
+from ganger.whatif.forking.forks import create_forks, run_forks_in_lockstep
 from ganger.whatif.whatif import whatif
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.object_views import as_admission_object, record_of
@@ -80,7 +80,7 @@ def _run(live: Live, nodes: list[Manifest], steps: list[Step]) -> None:
 
 NODES = st.lists(node_manifests(), max_size=3, unique_by=lambda node: str(node["metadata"]["name"]))
 STEPS = st.lists(
-    st.one_of(actions(), waits(), st.builds(Downtime, st.sampled_from([1, 700, 5000]))), max_size=15
+    st.one_of(actions(), wait_steps(), st.builds(Downtime, st.sampled_from([1, 700, 5000]))), max_size=15
 )
 
 
@@ -111,7 +111,7 @@ def test_log_of_a_fork_replays_to_the_same_decisions_and_state(
     position = batch_boundary_after(live.cluster.log, data.draw(st.integers(0, head)))
     (fork,) = create_forks(live.cluster, resolve_moment(live.cluster, str(position)), 1, head=head)
 
-    advance_together([fork])
+    run_forks_in_lockstep([fork])
 
     assert replay(StoredLog(fork.branch)).same
     assert encode_state(fork.cluster.state_at(fork.state.position)) == encode_state(fork.state)

@@ -17,7 +17,11 @@ from ganger.domain.log.events import GroupAttempted, PodBound
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.redaction.pseudonyms import PieceCollector, Pseudonyms, assign_pseudonyms
 from ganger.domain.state.snapshots.codec import encode_state
-from ganger.replay.exporting.log_window import batch_boundary_before, carried_positions, window_beginning_at
+from ganger.replay.exporting.log_window import (
+    batch_boundary_before,
+    build_window_beginning,
+    older_event_positions_needed,
+)
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.exporting.validate_log import validate_log
 from ganger.replay.replay import ArchivedLog, StoredLog, replay
@@ -55,7 +59,7 @@ def opened(log: EventLog, now: int) -> Cluster:
 
 def redacted(cluster: Cluster, after: int = 0) -> bytes:
     out = io.BytesIO()
-    carried = carried_positions(cluster.log, cluster.state_at(after)) if after else ()
+    carried = older_event_positions_needed(cluster.log, cluster.state_at(after)) if after else ()
     redact_log(cluster.log, out, codes={}, spool=TemporaryFile, after=after, carried=carried)
     return out.getvalue()
 
@@ -80,7 +84,7 @@ def test_exported_log_window_has_same_states_as_the_whole_log(
     head = whole.log.head()
     asked = data.draw(st.integers(1, head.position))
     out = io.BytesIO()
-    export_log(whole.log, out, beginning=window_beginning_at(whole, asked))
+    export_log(whole.log, out, beginning=build_window_beginning(whole, asked))
     begin = batch_boundary_before(whole.log, asked)
     log = imported(new_log(), out.getvalue())
     window = opened(log, memory_cluster.now)

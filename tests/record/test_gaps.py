@@ -17,22 +17,25 @@ def gap(cause: GapCause, since: int, until: int | None = None, *, lost: bool = F
 def broken(cause: GapCause, *scopes: Scope) -> GapTracker:
     gaps = GapTracker()
     for scope in scopes or [PODS]:
-        gaps.on_watch_broken(WatchBroke(scope, 1, cause))
+        gaps.open_or_extend_gap(WatchBroke(scope, 1, cause))
     return gaps
 
 
 def test_quick_watch_reconnect_is_not_logged_as_a_gap() -> None:
     gaps = broken("unreachable")
-    assert (gaps.take_due_events(5), gaps.unwatched_since("pods")) == ([], None)
-    gaps.on_watch_resumed(PODS, 9)
-    assert gaps.take_due_events(9 * SECOND) == []
+    assert (gaps.take_gap_events_to_log(5), gaps.unwatched_since("pods")) == ([], None)
+    gaps.end_gap_of_scope(PODS, 9)
+    assert gaps.take_gap_events_to_log(9 * SECOND) == []
 
 
 def test_a_gap_is_written_once_while_it_lasts_and_once_with_its_end() -> None:
     gaps = broken("silent")
-    assert [gaps.take_due_events(3 * SECOND), gaps.take_due_events(4 * SECOND)] == [[gap("silent", 1)], []]
-    gaps.on_watch_resumed(PODS, 5 * SECOND)
-    assert [gaps.take_due_events(6 * SECOND), gaps.take_due_events(7 * SECOND)] == [
+    assert [gaps.take_gap_events_to_log(3 * SECOND), gaps.take_gap_events_to_log(4 * SECOND)] == [
+        [gap("silent", 1)],
+        [],
+    ]
+    gaps.end_gap_of_scope(PODS, 5 * SECOND)
+    assert [gaps.take_gap_events_to_log(6 * SECOND), gaps.take_gap_events_to_log(7 * SECOND)] == [
         [gap("silent", 1, 5 * SECOND)],
         [],
     ]
@@ -40,13 +43,13 @@ def test_a_gap_is_written_once_while_it_lasts_and_once_with_its_end() -> None:
 
 def test_a_watch_that_is_accepted_and_then_expires_does_not_end_the_gap() -> None:
     gaps = GapTracker()
-    gaps.resume(["pods"], [gap("stopped", 1)], stopped_at=2)
-    gaps.on_watch_resumed(PODS, 10)
-    assert gaps.take_due_events(11) == []
-    gaps.on_watch_broken(WatchBroke(PODS, 12, "expired"))
-    gaps.on_list_ended(PODS, 30)
-    gaps.on_watch_resumed(PODS, 20)
-    assert gaps.take_due_events(9 * SECOND) == [gap("stopped", 1, 30, lost=True)]
+    gaps.restore_after_restart(["pods"], [gap("stopped", 1)], stopped_at=2)
+    gaps.end_gap_of_scope(PODS, 10)
+    assert gaps.take_gap_events_to_log(11) == []
+    gaps.open_or_extend_gap(WatchBroke(PODS, 12, "expired"))
+    gaps.mark_gap_relisted(PODS, 30)
+    gaps.end_gap_of_scope(PODS, 20)
+    assert gaps.take_gap_events_to_log(9 * SECOND) == [gap("stopped", 1, 30, lost=True)]
 
 
 @pytest.mark.parametrize(
@@ -61,27 +64,27 @@ def test_short_relist_is_logged_as_gap_only_if_object_changes_were_lost(
     scope: Scope, cause: GapCause, expected: list[NotWatched]
 ) -> None:
     gaps = broken(cause, scope)
-    gaps.on_list_ended(scope, 2)
-    gaps.on_watch_resumed(scope, 3)
-    assert gaps.take_due_events(9 * SECOND) == expected
+    gaps.mark_gap_relisted(scope, 2)
+    gaps.end_gap_of_scope(scope, 3)
+    assert gaps.take_gap_events_to_log(9 * SECOND) == expected
 
 
 def test_gap_stays_open_until_kind_is_watched_in_all_its_namespaces() -> None:
     first, second = (PODS._replace(namespace=name) for name in "ab")
     gaps = broken("forbidden", first, second)
-    gaps.on_watch_resumed(first, 2)
-    assert gaps.take_due_events(9 * SECOND) == [gap("forbidden", 1)]
+    gaps.end_gap_of_scope(first, 2)
+    assert gaps.take_gap_events_to_log(9 * SECOND) == [gap("forbidden", 1)]
 
 
 def test_forbidden_watch_after_restart_changes_gap_cause_to_forbidden() -> None:
     gaps = GapTracker()
-    gaps.resume(["pods"], [], stopped_at=2)
-    assert gaps.take_due_events(3) == [gap("stopped", 2)]
-    gaps.on_watch_broken(WatchBroke(PODS, 4, "forbidden"))
-    assert gaps.take_due_events(5) == [gap("forbidden", 2)]
+    gaps.restore_after_restart(["pods"], [], stopped_at=2)
+    assert gaps.take_gap_events_to_log(3) == [gap("stopped", 2)]
+    gaps.open_or_extend_gap(WatchBroke(PODS, 4, "forbidden"))
+    assert gaps.take_gap_events_to_log(5) == [gap("forbidden", 2)]
 
 
 def test_the_gap_of_a_kind_that_is_not_served_any_more_ends() -> None:
     gaps = GapTracker()
-    gaps.resume([], [gap("forbidden", 1)], stopped_at=2)
-    assert gaps.take_due_events(9 * SECOND) == [gap("forbidden", 1, 2)]
+    gaps.restore_after_restart([], [gap("forbidden", 1)], stopped_at=2)
+    assert gaps.take_gap_events_to_log(9 * SECOND) == [gap("forbidden", 1, 2)]

@@ -13,7 +13,7 @@ from ganger.advising.logged_advice import ADVISED
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log.events import NotWatched
 from ganger.history.times.moments import Moment
-from ganger.record.logged_gaps import gaps_by_kind
+from ganger.record.logged_gaps import read_gaps_split_by_kind
 from ganger.replay.exporting.retention import prune
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import Store, open_store
@@ -65,7 +65,7 @@ def test_backup_taken_during_writes_and_prunes_restores_and_resumes_recording(
         restored = EventLog(new, "default")
         assert verify_log(restored, deep=True) == head
         again = writer_of(restored)
-        listed = "a/old", f"a/p{again.versions()['pods']}", "a/new"
+        listed = "a/old", f"a/p{again.resource_versions()['pods']}", "a/new"
         assert event_keys(again.write([seen(listed_pod(key)) for key in listed], {})) == ["PodAdded a/new"]
         assert set(cluster_of(restored).state.pods) == set(listed)
 
@@ -118,7 +118,10 @@ def test_open_watch_gap_survives_pruning(log: EventLog) -> None:
     writer.write([], {}, gaps)
     writer.write([seen(listed_pod("a/p"))], {})
     prune(cluster_of(log), log.head().position)
-    assert [(gap.kinds, gap.until) for _, gap in gaps_by_kind(log)] == [(("nodes",), None), (("pods",), 4)]
+    assert [(gap.kinds, gap.until) for _, gap in read_gaps_split_by_kind(log)] == [
+        (("nodes",), None),
+        (("pods",), 4),
+    ]
 
 
 def test_record_with_retain_prunes_history_of_deleted_pods(

@@ -93,7 +93,7 @@ def test_restarts_change_no_byte_of_the_log(
         if start and data.draw(st.booleans(), label="pruned"):
             prune(cluster_of(log), log.head().position)
         restarted = writer_of(log)
-        assert restarted.versions() == steady.versions()
+        assert restarted.resource_versions() == steady.resource_versions()
         for writer in (steady, restarted):
             writer.write(observations[start:stop], {"pods": str(stop)})
     assert log.head() == steady_log.head()
@@ -176,7 +176,7 @@ def test_resource_versions_and_write_time_persist_without_any_event(log: EventLo
     writer.write([], {"nodes": ""})
     writer_of(log)
     later = writer_of(log)
-    assert (writer.written_at, later.written_at, later.versions()) == (None, NOW + 5, {"pods": "1"})
+    assert (writer.written_at, later.written_at, later.resource_versions()) == (None, NOW + 5, {"pods": "1"})
 
 
 def test_failed_commit_is_rolled_back_and_can_be_retried(
@@ -196,12 +196,12 @@ def test_failed_commit_is_rolled_back_and_can_be_retried(
         "PodDeleted a/old": partial(writer.end_list, "", "Pod", None, {"pods": "3"}),
     }
     for expected, call in calls.items():
-        before = log.head(), writer.versions()
+        before = log.head(), writer.resource_versions()
         with monkeypatch.context() as patch:
             patch.setattr(RecorderResumeState, "add_page", fail)
             with pytest.raises(StoreFull):
                 call()
-        assert (log.head(), writer.versions()) == before
+        assert (log.head(), writer.resource_versions()) == before
         assert event_keys(call()) == [expected]
 
 
@@ -283,13 +283,13 @@ def test_recording_into_a_simulated_log_is_refused(log: EventLog) -> None:
 @pytest.mark.parametrize("late", [["a/p"], ["a/q"], []], ids=["the same", "another", "only versions"])
 def test_old_recorder_cannot_write_after_a_new_one_takes_over(log: EventLog, late: list[str]) -> None:
     old = writer_of(log)
-    old.versions()
+    old.resource_versions()
     new = writer_of(log)
     new.write(_pods("a/p"), {"pods": "2"})
     for _ in range(2):
         with pytest.raises(Forbidden, match="another recorder has taken over"):
             old.write(_pods(*late), {"pods": "1"})
-    assert (log.head().position, writer_of(log).versions()) == (2, {"pods": "2"})
+    assert (log.head().position, writer_of(log).resource_versions()) == (2, {"pods": "2"})
 
 
 def test_only_one_of_concurrent_writers_of_different_clusters_gets_the_log(log: EventLog) -> None:

@@ -32,7 +32,7 @@ from ganger.record.restarting_recorder import RestartingRecorder
 from ganger.record.writer import RecordWriter
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import RequestRefused
-from ganger.sources.api_server.opening import find_access, open_cluster
+from ganger.sources.api_server.opening import open_live_cluster_source, resolve_cluster_access
 from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.store.engine import Store
 from ganger.store.errors import ConnectionLost, StoreFull
@@ -57,7 +57,7 @@ class Recording:
     def __init__(self, server: ChangingApiServer, store: Store, folder: Path) -> None:
         self.server = server
         self.cluster = Cluster.open(store, "default", clock=SystemClock())
-        self._access = find_access(None, write_kubeconfig(folder, server.url))
+        self._access = resolve_cluster_access(None, write_kubeconfig(folder, server.url))
         server.put(NODE, node("n1"))
         server.put(POD, pod("a", cpu=100))
 
@@ -317,7 +317,7 @@ def test_paged_list_saves_a_snapshot_only_at_its_end(
 ) -> None:
     monkeypatch.setattr("ganger.worker.folded_log.SNAPSHOT_EVERY", 1)
     monkeypatch.setattr("ganger.record.reflector.PAGE_SIZE", 1)
-    monkeypatch.setattr("ganger.record.sorter.MAX_BUFFER_BYTES", 1)
+    monkeypatch.setattr("ganger.record.change_sorter.MAX_BUFFER_BYTES", 1)
     saved: set[int] = set()
     monkeypatch.setattr(Snapshots, "save", lambda *given: saved.add(len(decode_state(given[-1]).pods)))
     recording.server.kinds = [NAMESPACE, POD]
@@ -340,7 +340,7 @@ def test_why_reports_missing_claim_only_if_claims_could_be_listed(
     server.put(POD, disk_user("disk", "typo"))
     server.put(POD, gpu_user("gpu", "typo"))
     if how == "list":
-        with open_cluster(kubeconfig=write_kubeconfig(tmp_path, server.url)) as source:
+        with open_live_cluster_source(kubeconfig=write_kubeconfig(tmp_path, server.url)) as source:
             write_sources_to_log(cluster, VirtualClock(0), [source])
     else:
         with recording.running(*(["default"] if "namespace" in how else [])):
@@ -360,7 +360,7 @@ def test_kind_is_marked_listed_in_same_commit_as_its_first_resource_version(
 
     def noting(writer: RecordWriter, *given: Any, **options: Any) -> list[Event]:
         events = write(writer, *given, **options)
-        for scope in map(Scope.from_name, writer.versions()):
+        for scope in map(Scope.from_name, writer.resource_versions()):
             is_listed.setdefault(scope.kind, (scope.kind, "") in recording.cluster.state.listed)
         return events
 
@@ -412,7 +412,7 @@ def test_recorder_logs_a_gap_and_relists_after_store_is_rolled_back(
 ) -> None:
     cluster, server = recording.cluster, recording.server
     with recording.lasting() as recorder:
-        recording.until(recorder.has_listed)
+        recording.until(recorder.has_listed_all_kinds)
         recording.until(lambda: all(gap.until for gap in recording.gaps("listing")))
         with backed_up(str(sqlite_path)) as restore:
             server.put(POD, pod("b"))

@@ -13,7 +13,7 @@ from ganger.record.arrivals import Arrival, Changed, ListEnded, ListPart, WatchB
 from ganger.record.reflector import MAX_BACKOFF_S, SILENCE_US, ClusterReplaced, Reflector
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.lists import PAGE_SIZE, Collection
-from ganger.sources.api_server.opening import find_access
+from ganger.sources.api_server.opening import resolve_cluster_access
 from support.api_servers.scripted_api_server import (
     Reply,
     ScriptedApiServer,
@@ -56,7 +56,7 @@ class ReflectorHarness:
         self.server = server.answer("/api/v1/namespaces", kube_system("ours"))
         self.arrivals: list[Arrival] = []
         self.pauses: list[float] = []
-        access = find_access(None, write_kubeconfig(folder, server.url))
+        access = resolve_cluster_access(None, write_kubeconfig(folder, server.url))
         client = ApiClient(access, pause=self.pauses.append, patience_s=patience_s)
         self.reflector = Reflector(
             client,
@@ -72,7 +72,7 @@ class ReflectorHarness:
         self.server.answer(PODS, *replies)
         if version is not None:
             self.reflector.version = version
-        return self.reflector.step()
+        return self.reflector.run_one_list_or_watch()
 
     def parts(self) -> list[int]:
         return [len(each.seen) for each in self.arrivals if isinstance(each, ListPart)]
@@ -261,6 +261,6 @@ def test_reconnect_backoff_grows_and_resets_after_a_successful_watch(
 def test_404_for_a_kind_is_reported_as_not_served(following: ReflectorHarness) -> None:
     following.reflector.collection = groups = Collection(POD_GROUP)
     following.server.answer(groups.path, "refused/kind-not-created-404")
-    following.reflector.step()
+    following.reflector.run_one_list_or_watch()
 
     assert following.broke().cause == "notServed"

@@ -9,7 +9,14 @@ from hypothesis import strategies as st
 
 from ganger.domain.observing.observer import Observation
 from ganger.record.arrivals import Arrival, Changed, ListBegan, ListPart, Scope, WatchBegan
-from ganger.record.sorter import EARLY_POD_DELAY_S, JOBS, MAX_BUFFER_BYTES, REORDER_DELAY_S, TICK_S, Sorter
+from ganger.record.change_sorter import (
+    EARLY_POD_DELAY_S,
+    JOBS,
+    MAX_BUFFER_BYTES,
+    REORDER_DELAY_S,
+    TICK_S,
+    ChangeSorter,
+)
 from ganger.sources.api_server.watches import parse_pod_watch_line
 from ganger.testing.manifests import pod
 from real_cluster.cluster import gang_labels
@@ -22,14 +29,14 @@ def changed(scope: Scope, version: object) -> Changed:
     return Changed(scope, str(version), None)
 
 
-def put_and_take(sorter: Sorter, *arrivals: Arrival) -> list[Arrival]:
+def put_and_take(sorter: ChangeSorter, *arrivals: Arrival) -> list[Arrival]:
     for arrival in arrivals:
         sorter.put(arrival)
     return sorter.take(0)[0]
 
 
 def test_change_is_released_only_once_every_watch_has_reached_its_version() -> None:
-    sorter = Sorter(lambda: 0)
+    sorter = ChangeSorter(lambda: 0)
     put_and_take(sorter, WatchBegan(NODES, 0))
 
     assert put_and_take(sorter, changed(PODS, 10)) == []
@@ -41,7 +48,7 @@ def test_change_is_released_only_once_every_watch_has_reached_its_version() -> N
 
 def test_idle_watch_delays_changes_of_other_kinds_by_at_most_250_ms() -> None:
     times = [0.0]
-    sorter = Sorter(lambda: times[-1])
+    sorter = ChangeSorter(lambda: times[-1])
     put_and_take(sorter, WatchBegan(Scope("namespaces", "Namespace"), 0), changed(PODS, 10))
 
     times.append(0.25 - TICK_S)
@@ -71,7 +78,7 @@ def owned_by(kind: str, api_version: str) -> dict:
 def released_early(*arrivals: Arrival, hurries_pods: bool = True) -> list[int]:
     """The versions of the changes that a sorter releases while Nodes and Jobs are quiet."""
     times = [0.0]
-    sorter = Sorter(lambda: times[-1], hurries_pods=hurries_pods)
+    sorter = ChangeSorter(lambda: times[-1], hurries_pods=hurries_pods)
     before = put_and_take(sorter, WatchBegan(NODES, 0), WatchBegan(JOBS, 0), *arrivals)
     assert not any(isinstance(each, Changed) for each in before)
     times.append(EARLY_POD_DELAY_S)
@@ -158,7 +165,7 @@ def test_sorter_loses_no_change_and_preserves_order_within_each_watch(
     batches: list[list[Arrival]], hurries: bool
 ) -> None:
     times = [0.0]
-    sorter = Sorter(lambda: times[-1], hurries_pods=hurries)
+    sorter = ChangeSorter(lambda: times[-1], hurries_pods=hurries)
     taken = []
     for batch in batches:
         taken += put_and_take(sorter, *batch)
@@ -171,7 +178,7 @@ def test_sorter_loses_no_change_and_preserves_order_within_each_watch(
 
 
 def test_put_blocks_while_the_sorter_buffer_is_full() -> None:
-    sorter, part = Sorter(), ListPart(PODS, (), MAX_BUFFER_BYTES)
+    sorter, part = ChangeSorter(), ListPart(PODS, (), MAX_BUFFER_BYTES)
     sorter.put(part)
     reader = Thread(target=sorter.put, args=(part,))
     reader.start()

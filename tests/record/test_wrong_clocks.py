@@ -11,12 +11,12 @@ import pytest
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
 from ganger.record.handover import SchedulerRole
-from ganger.record.logged_gaps import gaps_by_kind
+from ganger.record.logged_gaps import read_gaps_split_by_kind
 from ganger.record.recorder import Recorder
 from ganger.schedule.scheduler import Replica
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import Unreachable
-from ganger.sources.api_server.opening import find_access
+from ganger.sources.api_server.opening import resolve_cluster_access
 from ganger.store.engine import open_store
 from ganger.store.leases import read_lease_status
 from ganger.testing.manifests import node, pod
@@ -42,7 +42,7 @@ class Machine:
     def running(self, location, kubeconfig, make=Recorder):
         with (
             closing(open_store(str(location), create=True)) as store,
-            closing(ApiClient(find_access(None, kubeconfig))) as client,
+            closing(ApiClient(resolve_cluster_access(None, kubeconfig))) as client,
             ThreadPoolExecutor(1) as threads,
         ):
             clock = SystemClock(wall=lambda: wall_us() + self.off)
@@ -60,7 +60,11 @@ class Machine:
         wait_for(lambda: f"default/{name}" in self.cluster.state.pods)
 
     def pauses(self):
-        return {gap.until - gap.since for _, gap in gaps_by_kind(self.cluster.log) if gap.cause == "paused"}
+        return {
+            gap.until - gap.since
+            for _, gap in read_gaps_split_by_kind(self.cluster.log)
+            if gap.cause == "paused"
+        }
 
 
 def replica(cluster, client):

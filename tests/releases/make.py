@@ -68,7 +68,7 @@ def record(store) -> None:
             ],
             {},
         )
-        writer.write((), {}, adviser.advice())
+        writer.write((), {}, adviser.compute_new_advice())
 
 
 def take_snapshot(store, name: str) -> int:

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.cli.text.replay import result_lines
+from ganger.cli.text.replay import replay_result_lines
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
@@ -344,7 +344,7 @@ def test_replay_rechecks_attempts_of_same_or_earlier_rules_but_not_later(schedul
     assert (replay(source).divergence is not None) == repeated
     result = replay(source, against_current=True)
     assert (result.divergence.scheduler, result.divergence.earlier_rules) == (scheduler, earlier)
-    assert ("Earlier rules" in str(result_lines(result))) == earlier
+    assert ("Earlier rules" in str(replay_result_lines(result))) == earlier
 
 
 def test_replay_detects_event_with_same_fields_but_different_type():
@@ -357,7 +357,7 @@ def test_replay_detects_event_with_same_fields_but_different_type():
 def test_replay_detects_snapshot_that_does_not_match_the_log(sqlite_store: Store) -> None:
     cluster = Cluster.open(sqlite_store, "c", clock=VirtualClock(VIRTUAL_START_US))
     cluster.apply([node("n"), pod("a")])
-    snapshots = replaying.snapshots_of(cluster.log)
+    snapshots = replaying.snapshot_store_of(cluster.log)
     for position, body in ((1, cluster.state_at(1)), (2, cluster.state_at(1))):
         stored = cluster.log.get(position)
         assert stored is not None
@@ -420,4 +420,4 @@ def test_divergence_on_pod_with_claims_hints_at_earlier_builds(user: dict, class
     result = replay(Lines(lines_of(memory_cluster)))
     has_claims = not user["spec"].keys().isdisjoint({"volumes", "resourceClaims"})
     assert not result.same
-    assert ("Earlier builds" in str(result_lines(result))) == (has_claims and not classes)
+    assert ("Earlier builds" in str(replay_result_lines(result))) == (has_claims and not classes)

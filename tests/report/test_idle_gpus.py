@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from ganger.domain.gpus.cards import GpuNeed
 from ganger.domain.kube.taints import Taint, Toleration
-from ganger.report.idle_gpus import idle_gpu_time
+from ganger.report.idle_gpus import idle_gpu_time_while_jobs_wait
 from ganger.report.rows import CapacityStep, GpuPeriod, JobRow, NodeHealth
 
 END = 6
@@ -64,15 +64,15 @@ def test_idle_gpu_time_equals_maximum_that_waiting_jobs_could_have_used(steps, a
         ways = set(map(tuple, (sorted(filter(lambda n: n is not None, way)) for way in product(*takers))))
         return max(sum(min(way.count(n), gpus) for n, (gpus, _) in enumerate(wanting)) for way in ways)
 
-    assert idle_gpu_time(capacity, [_row(allocated=tuple(allocated))], asking, (0, END)) == sum(
-        map(most, range(END))
-    )
+    assert idle_gpu_time_while_jobs_wait(
+        capacity, [_row(allocated=tuple(allocated))], asking, (0, END)
+    ) == sum(map(most, range(END)))
 
 
 def test_gpus_on_small_tainted_or_mig_nodes_count_as_idle_only_if_usable():
     def idle(step, **need):
         asking = _row(waiting=(GpuPeriod(0, None, 8),), asks=(GpuNeed((("gpu", 2),), **need),))
-        return idle_gpu_time([step], [], [asking], (0, 1))
+        return idle_gpu_time_while_jobs_wait([step], [], [asking], (0, 1))
 
     tainted = CapacityStep(0, 4, "n", offers=(("gpu", 4),), taints=(TAINT,))
     assert idle(CapacityStep(0, 1, "n", offers=(("gpu", 1),))) == 0

@@ -54,10 +54,10 @@ def track_jobs(events, cuts=()):
     """The rows and the capacity, of a tracker that is saved and restored at each of `cuts`."""
     tracker, rows, capacity = JobTracker(None, State()), [], []
     for begin, end in zip((0, *cuts), (*cuts, len(events)), strict=True):
-        tracker = JobTracker(None, tracker.state, tracker.save())
+        tracker = JobTracker(None, tracker.state, tracker.serialize_checkpoint())
         tracker.fold_events(events[begin:end])
         closed, steps = tracker.pop_closed_rows()
-        rows, capacity, still_open = rows + closed, capacity + steps, tracker.open_rows()
+        rows, capacity, still_open = rows + closed, capacity + steps, tracker.rows_of_open_jobs()
     return sorted(rows + still_open, key=lambda row: (row.created, row.name)), capacity
 
 
@@ -141,8 +141,8 @@ def test_saving_and_restoring_tracker_at_any_event_gives_the_same_rows(data):
 def test_saved_tracker_retains_nothing_of_finished_jobs():
     tracker = JobTracker(None, State())
     tracker.fold_events(day())
-    assert (len(tracker.pop_closed_rows()[0]), tracker.open_rows()) == (5, [])
-    assert b"team" not in tracker.save()
+    assert (len(tracker.pop_closed_rows()[0]), tracker.rows_of_open_jobs()) == (5, [])
+    assert b"team" not in tracker.serialize_checkpoint()
 
 
 @pytest.mark.parametrize(
@@ -163,7 +163,8 @@ def test_tracker_finds_the_same_jobs_as_why_in_other_gang_systems(tmp_path, name
         assert [(row.name, row.queue, len(row.preempted)) for row in rows] == expected
         assert track_jobs(events, range(0, len(events), 3))[0] == rows
         jobs = sorted((ref.kind, ref.name) for ref in all_jobs(cluster, cluster.state, None))
-        for found in (rows, JobTracker(cluster, cluster.state).open_rows()):  # the second is as after pruning
+        # The second is as after pruning.
+        for found in (rows, JobTracker(cluster, cluster.state).rows_of_open_jobs()):
             assert sorted((row.kind, row.name) for row in found) == jobs
 
 
@@ -204,7 +205,9 @@ def test_tracked_gpus_in_use_match_state_after_each_event_of_release_stores(tmp_
     tracker = JobTracker(None, State())
     for event in events:
         tracker.fold_events([event])
-        held = sum(each.gpus for row in tracker.open_rows() for each in row.allocated if each.end is None)
+        held = sum(
+            each.gpus for row in tracker.rows_of_open_jobs() for each in row.allocated if each.end is None
+        )
         assert held / CARD == sum(tracker.state.gpu.in_use.values())
 
 

@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from ganger.cli.observing import open_observed
+from ganger.cli.observing import open_saved_or_running_cluster
 from ganger.cli.settings import ObservedCluster
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import NotWatched, SchedulerConfigured
@@ -71,7 +71,7 @@ def assert_equals_full_fold(cluster):
     tracker.fold_events(events_of(cluster.log))
     closed, capacity = tracker.pop_closed_rows()
     found = build_projection(cluster)
-    assert found.jobs == sorted(closed + tracker.open_rows(), key=lambda job: (job.created, job.id))
+    assert found.jobs == sorted(closed + tracker.rows_of_open_jobs(), key=lambda job: (job.created, job.id))
     assert found.capacity == capacity
     return found
 
@@ -252,7 +252,9 @@ def test_a_timeline_names_the_gaps_of_its_record(sqlite_store, batches):
 
 
 def test_projection_of_cluster_dump_begins_at_its_oldest_job():
-    with open_observed(ObservedCluster(files=(REPO / "examples/clusters/native.json",))) as cluster:
+    with open_saved_or_running_cluster(
+        ObservedCluster(files=(REPO / "examples/clusters/native.json",))
+    ) as cluster:
         found = build_projection(cluster)
     assert found.begin == found.jobs[0].created < found.end == cluster.state.at
     assert found.notes == (projection.DELETED_JOBS_NOTE,)

@@ -14,7 +14,7 @@ from ganger.plan.waits import summarize_waits
 from ganger.report.report import build_report
 from ganger.report.rows import CapacityStep, GpuPeriod, JobRow, Projection
 from ganger.report.summary import summary_sentences
-from ganger.report.totals import GROUPINGS, size_bucket
+from ganger.report.totals import GROUPINGS, gpu_size_bucket
 from support.suite.rounds import rounds
 
 H = 3600 * SECOND
@@ -85,7 +85,7 @@ def test_wait_mean_and_percentiles_are_exact_for_1_to_100_seconds():
 
 def test_size_of_maps_boundary_gpu_counts_to_their_size_buckets():
     assert [
-        size_bucket(int(each * CARD)) for each in (0, 0.5, 1, 2, 4, 5, 8, 9, 32, 33)
+        gpu_size_bucket(int(each * CARD)) for each in (0, 0.5, 1, 2, 4, 5, 8, 9, 32, 33)
     ] == "0 1 1 2-4 2-4 5-8 5-8 9-32 9-32 33+".split()
 
 

@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from ganger.domain.log.events import BindingCompleted, BindingFailed, PodAssumed, PodEvicted
-from ganger.schedule.api_requests import no_answer
+from ganger.schedule.api_requests import no_response_placeholder
 from ganger.schedule.binder import POSITION_ANNOTATION
 from ganger.schedule.claims.readiness import ClaimsAwaited, ClaimsFailed
 from ganger.store.log import EventLog
@@ -111,7 +111,7 @@ def test_binding_fails_if_node_no_longer_fits_after_the_dry_run(world, change, s
 @pytest.mark.parametrize("arrives", [False, True])
 def test_binding_request_without_response_is_retried_and_completes(world, arrives):
     pass_barrier(world)
-    world.server.fail(0, no_answer("lost"), arrives_later=arrives)
+    world.server.fail(0, no_response_placeholder("lost"), arrives_later=arrives)
     world.run(seconds=1)
     assert (len(world.facts(BindingCompleted)), world.facts(BindingFailed)) == (2, [])
 

@@ -9,7 +9,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, ru
 
 from ganger.domain.log.events import NotUnderstood, PodEvicted
 from ganger.replay.replay import StoredLog, replay
-from ganger.schedule.api_requests import no_answer
+from ganger.schedule.api_requests import no_response_placeholder
 from ganger.store.log import EventLog
 from support.api_servers.unreliable_api_server import conditions_of, refusal, with_conditions
 from support.running.binding_world import BindingWorld
@@ -108,7 +108,7 @@ class BinderMachine(RuleBasedStateMachine):
             server.depart()
         elif fate in ("lost", "late"):
             server.depart()
-            server.fail(index, no_answer("lost"), arrives_later=fate == "late")
+            server.fail(index, no_response_placeholder("lost"), arrives_later=fate == "late")
         elif isinstance(fate, int):
             server.depart()
             server.fail(index, refusal(fate, "refused"), arrives_later=fate == 504)

@@ -19,7 +19,7 @@ from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.volumes.facts import SELECTED_NODE
 from ganger.record.writer import RecordWriter
 from ganger.schedule.actuator import TurnContext
-from ganger.schedule.api_requests import MERGE_PATCH, RequestPool, no_answer
+from ganger.schedule.api_requests import MERGE_PATCH, RequestPool, no_response_placeholder
 from ganger.schedule.binder import Binder
 from ganger.schedule.claims.claim_actuator import ClaimActuator
 from ganger.sources.api_server.kubeconfig import load_context
@@ -116,7 +116,7 @@ class Bench:
 
     def restart(self):
         claims = ClaimActuator(TIMEOUT_US)
-        self.actuators = {claims: None, Binder(claims.prepare): None}
+        self.actuators = {claims: None, Binder(claims.claim_readiness_of): None}
 
     def commit(self, facts=(), seen=()):
         self.events += self.writer.write(seen, {}, facts)
@@ -137,7 +137,7 @@ class Bench:
         if not self.loses(request):
             return self.pool.send(request)
         lost = Future()
-        lost.set_result(no_answer("lost"))
+        lost.set_result(no_response_placeholder("lost"))
         return lost
 
     def turn(self):
@@ -147,7 +147,7 @@ class Bench:
             turn_context = TurnContext(
                 self.cluster, self.clock.now(), events, told is None, lambda *_: "", self
             )
-            if facts := actuator.turn(turn_context):
+            if facts := actuator.reconcile_once(turn_context):
                 self.commit(facts)
 
     def run_until(self, holds):

@@ -19,7 +19,7 @@ from ganger.domain.state.gating import BELOW_MINIMUM
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
 from ganger.schedule.actuator import below_minimum_message
-from ganger.schedule.status_reporter import ShortGangs
+from ganger.schedule.status_reporter import GangsBelowMinimum
 from ganger.store.files.importing import import_log
 from ganger.testing import manifests
 from ganger.testing.memory_cluster import MemoryCluster
@@ -231,7 +231,7 @@ def test_assumed_leader_has_no_missing_members_although_followers_are_absent():
 
 
 def test_gang_counts_as_below_minimum_only_once_followers_are_overdue():
-    world, unit, short = Racks(), job_of_set("train", 3), ShortGangs()
+    world, unit, short = Racks(), job_of_set("train", 3), GangsBelowMinimum()
     world.see(unit.job)
     world.bind(unit.leader)
     short.schedule_check(world.state, "default/train", world.now)

@@ -10,7 +10,11 @@ from ganger.domain.log.events import BINDING_REFUSED, NodeRefused
 from ganger.domain.state.gpu.node_closures import DEVICE_ERROR
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.schedule import outdated_statuses
-from ganger.schedule.outdated_statuses import REVIEW_INTERVAL_US, OutdatedStatuses, find_nodes_left_out
+from ganger.schedule.outdated_statuses import (
+    REVIEW_INTERVAL_US,
+    OutdatedStatuses,
+    has_reserved_or_avoided_nodes,
+)
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 
 
@@ -21,11 +25,11 @@ class Follower:
         self.cluster, self.finder, self.reported = cluster, OutdatedStatuses(), {}
 
     def turn(self):
-        outdated, gone = self.finder.find_outdated(self.cluster.state, self.cluster.now)
+        outdated, gone = self.finder.find_outdated_and_gone(self.cluster.state, self.cluster.now)
         for name in gone:
             del self.reported[name]
         for each in outdated:
-            self.reported[each.name] = own_values(each), self.finder.cached_nodes_left_out(each.name)
+            self.reported[each.name] = own_values(each), self.finder.cached_reserved_or_avoided(each.name)
         return [each.name for each in outdated]
 
     def settle(self):
@@ -39,7 +43,10 @@ class Follower:
     def full_scan(self):
         state, now = self.cluster.state, self.cluster.now
         entities = state.queue.entities.items()
-        return {name: (own_values(each), find_nodes_left_out(state, each, now)) for name, each in entities}
+        return {
+            name: (own_values(each), has_reserved_or_avoided_nodes(state, each, now))
+            for name, each in entities
+        }
 
 
 def own_values(entity):
@@ -125,8 +132,8 @@ def test_outdated_status_is_found_without_checking_every_waiting_job(monkeypatch
     follower.settle()
     monkeypatch.setattr(
         outdated_statuses,
-        "find_nodes_left_out",
-        lambda *about: asked.append(about) or find_nodes_left_out(*about),
+        "has_reserved_or_avoided_nodes",
+        lambda *about: asked.append(about) or has_reserved_or_avoided_nodes(*about),
     )
     cluster.apply(nodes(1, prefix="c"))  # two jobs start
     cluster.submit(job("new", 4))

@@ -63,7 +63,7 @@ def test_assumed_pod_binding_completes_or_fails_by_node_seen_in_watch(
 ):
     record = Record(sqlite_store)
     record.told(observed_pod())
-    assert Decider(record.cluster).decide_due()
+    assert Decider(record.cluster).schedule_due_entities()
     assert record.told(*observations) == told
     state = record.cluster.state
     assert (state.pods["default/a"].node, "default/a" in state.assumed) == (on, is_assumed)

@@ -18,7 +18,7 @@ from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import copy_state, decode_state, encode_state
 from ganger.domain.state.state import State
-from ganger.history.lookup.named_like import find_by_partial_name
+from ganger.history.lookup.partial_names import find_by_partial_name
 from ganger.history.times.moments import Moment
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay

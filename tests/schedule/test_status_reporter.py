@@ -29,14 +29,14 @@ from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.record.progress import RecorderProgress
 from ganger.record.writer import RecordWriter
 from ganger.schedule.actuator import TurnContext
-from ganger.schedule.api_requests import ServerAnswer, no_answer
+from ganger.schedule.api_requests import ServerAnswer, no_response_placeholder
 from ganger.schedule.kube_events import BURST, EventWriter
 from ganger.schedule.scheduler_metrics import SchedulerMetrics
 from ganger.schedule.status_reporter import (
     CAUSE_TIMEOUT_US,
     REMIND_EVERY_US,
     StatusReporter,
-    note_with_cause,
+    event_note_with_cause,
 )
 from ganger.why.checks.runner import headline_text_for
 from ganger.worker.clocks import VirtualClock
@@ -125,7 +125,7 @@ class _World:
         events, self.events = self.events, []
         turn_context = TurnContext(self.cluster, self.now, events, self.is_first, lambda *_: "", self.server)
         self.is_first = False
-        assert not self.reporter.turn(turn_context)
+        assert not self.reporter.reconcile_once(turn_context)
 
     def settle(self):
         self.reporter._explains_from_s = 0
@@ -290,7 +290,7 @@ def test_lost_status_and_event_requests_are_retried(world):
     world.decide()
     world.turn()
     while world.server.requests:
-        world.server.fail(0, no_answer("lost"))
+        world.server.fail(0, no_response_placeholder("lost"))
     world.settle()
     assert world.notes("a") == [world.condition("ml/a")["message"]]
     assert world.figures.status_failures == 1
@@ -403,7 +403,7 @@ def test_events_are_written_at_a_bounded_rate(world):
     world.put(*(_pod(f"ml/p{i}", 1) for i in range(BURST + 60)))
     writer = EventWriter()
     for pod in world.cluster.state.pods.values():
-        writer.add(pod, SCHEDULED, "note", world.now)
+        writer.queue_event(pod, SCHEDULED, "note", world.now)
     for now, written in ((world.now, BURST), (world.now + SECOND, BURST + 50)):
         for _ in range(BURST):
             writer.advance(world.server, now)
@@ -415,7 +415,7 @@ def test_only_the_preempted_event_is_still_written_for_a_deleted_pod(world):
     world.put(_pod("ml/p", 1))
     writer, pod = EventWriter(), world.cluster.state.pods["ml/p"]
     for what in (SCHEDULED, PREEMPTED):
-        writer.add(pod, what, "note", world.now)
+        writer.queue_event(pod, what, "note", world.now)
     writer.drop_events_of_pod(pod.uid)
     writer.advance(world.server, world.now)
     world.server.serve_all()
@@ -424,11 +424,14 @@ def test_only_the_preempted_event_is_still_written_for_a_deleted_pod(world):
 
 @pytest.mark.parametrize("message", ["2 scheduled, 1 remaining", "2 scheduled, 1 remaining."])
 def test_with_cause_appends_because_clause_after_exactly_one_period(message):
-    assert note_with_cause(message, "it needs 9 cpu") == "2 scheduled, 1 remaining. Because: it needs 9 cpu"
+    assert (
+        event_note_with_cause(message, "it needs 9 cpu")
+        == "2 scheduled, 1 remaining. Because: it needs 9 cpu"
+    )
 
 
 def test_with_cause_truncates_long_message_but_preserves_the_cause():
-    note = note_with_cause("ä" * 2000, "it needs 9 cpu")
+    note = event_note_with_cause("ä" * 2000, "it needs 9 cpu")
     assert len(note.encode()) <= NOTE_BYTES
     assert note.endswith(" ... Because: it needs 9 cpu")
 

@@ -23,7 +23,7 @@ def test_real_sacct_log_parses_into_jobs_with_times_and_requests():
             job.submit_s,
             job.wait_s,
             job.duration_s,
-            [(n, int(has.get(GPU, 0))) for n, has in job.pod_sets],
+            [(n, int(has.get(GPU, 0))) for n, has in job.pod_counts_and_requests],
         )
         for name, job in jobs.items()
         if job.duration_s is not None
@@ -164,5 +164,7 @@ def test_truncated_account_name_is_reported_in_a_note(tmp_path):
 )
 def test_mig_shard_and_mps_gres_count_as_whole_gpus_with_a_note(tmp_path, gres, gpus, said):
     trace = read(tmp_path, f"JobID|Submit|Start|Elapsed|AllocTRES\n1|5|5|01:00:00|cpu=2,{gres}")
-    assert [int(has[GPU]) for count, has in trace.jobs[0].pod_sets for _ in range(count)] == gpus
+    assert [
+        int(has[GPU]) for count, has in trace.jobs[0].pod_counts_and_requests for _ in range(count)
+    ] == gpus
     assert [said in note for note in trace.notes] == ([True] if said else [])

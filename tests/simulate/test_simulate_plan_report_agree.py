@@ -11,7 +11,7 @@ from ganger.cli.policies import default_policy_config
 from ganger.domain.gpus.cards import CARD
 from ganger.plan.load import load_of_trace
 from ganger.plan.recorded_load import read_load_from_store
-from ganger.plan.run import run_load
+from ganger.plan.run import simulate_load
 from ganger.report.projection import build_projection
 from ganger.report.totals import percentile
 from ganger.simulate.simulate import WaitPercentiles, simulate
@@ -49,7 +49,9 @@ def trace_of(jobs, nodes):
 def planned(load, config):
     """The GPUs and the wait of each job, and the GPU use."""
     waits = {}
-    run = run_load(load, load.nodes, config, policy="", count=0, on_end=lambda found, _: waits.update(found))
+    run = simulate_load(
+        load, load.nodes, config, policy="", count=0, on_end=lambda found, _: waits.update(found)
+    )
     names = (job.name.rpartition("/")[2] for job in load.jobs)
     jobs = {
         name: (gpus, waits.get(n))

@@ -94,7 +94,7 @@ def test_only_json_dumps_may_exceed_the_in_memory_size_limit(tmp_path, map_all, 
 def test_size_allowance_grows_only_with_distinct_objects(piece):
     objects = set(piece.split(b'"metadata"')[1:])
     with patch.object(limits, "_LARGE_OBJECT", 50):
-        assert limits._bytes_beyond_objects(piece) == max(len(piece) - 50 * len(objects), 0)
+        assert limits._estimate_non_object_bytes(piece) == max(len(piece) - 50 * len(objects), 0)
 
 
 def test_a_file_beyond_the_limit_is_refused_unread(tmp_path):

@@ -25,7 +25,7 @@ MOST_MIB = 300
 READ = """
 import sys
 from pathlib import Path
-from ganger.sources.api_server.opening import open_cluster
+from ganger.sources.api_server.opening import open_live_cluster_source
 from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.store.engine import open_store
 from ganger.worker.clocks import VirtualClock
@@ -35,7 +35,7 @@ folder = Path(sys.argv[1])
 clock = VirtualClock(0)
 store = open_store(str(folder / "ganger.db"), create=True, durable=False)
 cluster = Cluster.open(store, "default", clock=clock)
-with open_cluster(kubeconfig=folder / "kubeconfig") as source:
+with open_live_cluster_source(kubeconfig=folder / "kubeconfig") as source:
     write_sources_to_log(cluster, clock, [source])
 (peak,) = (line for line in Path("/proc/self/status").read_text().splitlines() if line.startswith("VmHWM"))
 print(len(cluster.state.pods), int(peak.split()[1]) // 1024)

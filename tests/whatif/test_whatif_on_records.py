@@ -9,7 +9,7 @@ from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.history.times.moments import Moment
 from ganger.store.engine import Store
-from ganger.whatif.forking.forks import advance_together, create_forks
+from ganger.whatif.forking.forks import create_forks, run_forks_in_lockstep
 from ganger.whatif.remedy_simulation import RemedySimulator
 from ganger.whatif.whatif import Change, whatif
 from ganger.why.help_cache import HelpCache, HelpQuestion
@@ -73,7 +73,7 @@ class Record(Advising):
         """The phase of each Pod in a fork at that time, and its groups."""
         (fork,) = create_forks(self.cluster, self.begin, 1, head=self.cluster.position)
         change(fork.cluster)
-        advance_together([fork], until=VIRTUAL_START_US + second * SECOND)
+        run_forks_in_lockstep([fork], until=VIRTUAL_START_US + second * SECOND)
         groups = (*fork.state.groups.values(), *fork.state.groups_of_kind("CompositePodGroup").values())
         return {each.name: each.phase for each in fork.state.pods.values()} | {
             each.name: "exists" for each in groups

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from ganger.advising.unjudged_reasons import kind_of_reason, unjudged_reasons
+from ganger.advising.unmodelled_reasons import classify_reason, unmodelled_reasons
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.kube.kinds import kind_named
 from ganger.why.question import search_budget, why
@@ -86,7 +86,7 @@ def test_unmodelled_scheduler_reason_is_reported_as_probable_cause(asked: str, t
 def test_unjudged_reasons_are_extracted_from_scheduler_message(
     message: str, reasons: tuple[str, ...]
 ) -> None:
-    assert unjudged_reasons([message, message]) == reasons
+    assert unmodelled_reasons([message, message]) == reasons
 
 
 @pytest.mark.parametrize(
@@ -98,4 +98,4 @@ def test_unjudged_reasons_are_extracted_from_scheduler_message(
     ],
 )
 def test_scheduler_reason_is_classified_as_volumes_claims_or_plugin(reason: str, kind: CauseKind) -> None:
-    assert kind_of_reason(reason) is kind
+    assert classify_reason(reason) is kind

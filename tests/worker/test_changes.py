@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 from ganger.domain.kube.kinds import KINDS, POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.state import State
-from ganger.history.changes import ChangeReader, fold_and_compare
+from ganger.history.changes import ChangeReader, apply_event_and_list_changes
 from ganger.store.engine import Store
 from ganger.testing.strategies import memory_clusters
 from ganger.worker.clocks import VirtualClock
@@ -35,7 +35,7 @@ def test_reported_changes_are_exactly_the_objects_with_new_revision(memory_clust
     state = State()
     for event in memory_cluster.events:
         before = _revisions(state)
-        steps = fold_and_compare(state, event)
+        steps = apply_event_and_list_changes(state, event)
         after = _revisions(state)
         changed = {each for each in {*before, *after} if before.get(each) != after.get(each)}
         assert {(step.kind, step.key) for step in steps} == changed
@@ -53,7 +53,7 @@ def test_before_of_each_change_equals_after_of_previous_change(
     state = State()
     seen: dict[tuple[str, str], object] = {}
     for event in memory_cluster.events:
-        for step in fold_and_compare(state, event):
+        for step in apply_event_and_list_changes(state, event):
             known = seen.get((step.kind, step.key))
             if known is not None and not _by_time(step.kind):
                 assert step.before == known
@@ -71,7 +71,7 @@ def test_late_parent_reports_change_of_pod_in_incomplete_tree() -> None:
     memory_cluster.now = VIRTUAL_START_US + 600 * SECOND
     memory_cluster.apply([composite("c", 5)])
     state = State()
-    steps = [fold_and_compare(state, event) for event in memory_cluster.events][-1]
+    steps = [apply_event_and_list_changes(state, event) for event in memory_cluster.events][-1]
     assert [(step.kind, step.key) for step in steps] == [
         ("CompositePodGroup", "default/c"),
         ("Pod", "default/p"),

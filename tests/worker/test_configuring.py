@@ -14,7 +14,7 @@ from ganger.testing.profiles import profiles
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.objects.build import VIRTUAL_START_US, Manifest, node
-from support.objects.memory_clusters import Lines, MemoryCluster, lines_of, missed_retries
+from support.objects.memory_clusters import Lines, MemoryCluster, entities_with_missed_retry, lines_of
 from support.objects.strategies import Action, actions, default_clusters, perform
 
 
@@ -71,7 +71,7 @@ def test_log_with_configuration_changes_replays_without_divergence(
         for action in does:
             perform(action, memory_cluster)
         memory_cluster.settle()
-        assert missed_retries(memory_cluster.state, memory_cluster.now) == []
+        assert entities_with_missed_retry(memory_cluster.state, memory_cluster.now) == []
     result = replay(Lines(lines_of(memory_cluster)))
     assert result.divergence is None
     assert result.attempts == sum(

@@ -29,7 +29,7 @@ from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
 from support.objects.build import VIRTUAL_START_US, Manifest, group, node, pod
-from support.objects.memory_clusters import missed_retries
+from support.objects.memory_clusters import entities_with_missed_retry
 from support.objects.strategies import CLASSES, Action, actions, perform
 from support.suite.rounds import rounds
 
@@ -268,7 +268,7 @@ def test_unrelated_concurrent_write_does_not_invalidate_decision(
     assert attempt.outcome == "scheduled"
     assert (at.node_of("g-0"), at.node_of("g-1")) == ("n1", "n1")
     at.worker.settle(at.clock)
-    assert missed_retries(at.state, at.clock.now()) == []
+    assert entities_with_missed_retry(at.state, at.clock.now()) == []
     at.assert_sound()
 
 
@@ -344,7 +344,7 @@ def _check_concurrent_writes(at: WorkerSetup, first: list[Action], moves: list[A
             at.cluster.commit(decision)
         except CommitConflict:
             continue
-        assert missed_retries(at.state, at.clock.now()) == []
+        assert entities_with_missed_retry(at.state, at.clock.now()) == []
     at.worker.settle(at.clock)
     at.assert_sound()
     assert replay(StoredLog(at.cluster.log)).same

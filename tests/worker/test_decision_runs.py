@@ -33,7 +33,7 @@ from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Limits, Worker
 from support.objects.build import VIRTUAL_START_US, Manifest, group, node, pod
-from support.objects.memory_clusters import missed_retries
+from support.objects.memory_clusters import entities_with_missed_retry
 from support.objects.strategies import CLASSES, Action, actions, perform, priority_class
 from support.suite.rounds import rounds
 
@@ -93,7 +93,7 @@ class RunSetup(Writer):
         assert encode_state(fold(State(), events)) == encode_state(self.cluster.state)
         verify_log(self.cluster.log)
         assert replay(StoredLog(self.cluster.log)).same
-        assert missed_retries(self.cluster.state, self.clock.now()) == []
+        assert entities_with_missed_retry(self.cluster.state, self.clock.now()) == []
 
 
 @pytest.fixture

@@ -68,4 +68,4 @@ def test_peer_counts_as_gone_once_heartbeat_is_unchanged_for_ttl(
         now += passed
         if last is None or last[0] != beat:
             last = (beat, now)
-        assert others.has_gone("other", beat) == (now - last[1] >= TTL_S)
+        assert others.has_process_ended("other", beat) == (now - last[1] >= TTL_S)

@@ -20,9 +20,9 @@ from ganger.domain.log.events import SchedulerConfigured
 from ganger.simulate.scenarios import (
     normalize_message,
     read_scenario,
+    reword_kube_scheduler_message,
     run_scenario,
-    strip_tree_wording,
-    to_ganger_wording,
+    strip_composite_group_wording,
 )
 from ganger.store.engine import Store, open_store
 from ganger.worker.clocks import VirtualClock
@@ -167,12 +167,12 @@ def _order_dependent_groups(cluster: Cluster) -> set[str]:
 
 
 def _normalized(text: str, *, plain: bool) -> str:
-    return text if plain else strip_tree_wording(text)
+    return text if plain else strip_composite_group_wording(text)
 
 
 def _recorded_condition(recorded: Mapping[str, Any]) -> ComparedCondition | None:
     if recorded["status"] is None:
         return None
-    if to_ganger_wording(recorded["message"], plain=True).startswith(RACE):
+    if reword_kube_scheduler_message(recorded["message"], plain=True).startswith(RACE):
         return ComparedCondition("True", "Scheduled", "")
     return ComparedCondition(recorded["status"], recorded["reason"], recorded["message"])

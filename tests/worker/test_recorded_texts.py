@@ -13,7 +13,7 @@ import pytest
 
 from ganger.domain.kube.kinds import POD, POD_GROUP, kind_named
 from ganger.domain.kube.times import SECOND
-from ganger.simulate.scenarios import normalize_message, strip_tree_wording
+from ganger.simulate.scenarios import normalize_message, strip_composite_group_wording
 from ganger.store.engine import Store
 from ganger.testing.manifests import priority_class
 from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
@@ -472,7 +472,7 @@ def lines_of(cluster: Cluster) -> list[str]:
     for name, body in groups.items():
         said = condition(body, "PodGroupInitiallyScheduled")
         if said is not None:
-            text = said.message if is_plain(body) else strip_tree_wording(said.message)
+            text = said.message if is_plain(body) else strip_composite_group_wording(said.message)
             found.append(f"PodGroup/{name} PodGroupInitiallyScheduled={said.status} {said.reason}: {text}")
     for body in cluster.list_objects(POD):
         group = groups.get(body["spec"].get("schedulingGroup", {}).get("podGroupName"))
@@ -489,7 +489,7 @@ def _line(body: Manifest, *, plain: bool) -> str:
         return f"{name} has no PodScheduled condition{' (terminating)' if ending else ''}"
     nominated = body["status"].get("nominatedNodeName")
     tail = "" if nominated is None else f"   | nominatedNodeName {nominated}"
-    text = said.message if plain else strip_tree_wording(said.message)
+    text = said.message if plain else strip_composite_group_wording(said.message)
     return f"{name} PodScheduled={said.status} {said.reason}: {text}{tail}"
 
 

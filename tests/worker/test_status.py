@@ -3,7 +3,7 @@ import pytest
 from ganger.domain import errors
 from ganger.domain.errors import CorruptLog, FieldError, GangerError, PositionConflict, Refused
 from ganger.store.errors import StoreLocked
-from ganger.worker.error_status import status_body, status_code
+from ganger.worker.error_status import http_status_code, status_body
 
 
 @pytest.mark.parametrize(
@@ -25,7 +25,7 @@ from ganger.worker.error_status import status_body, status_code
 def test_each_error_maps_to_its_http_code_and_status_reason(
     error: GangerError, code: int, reason: str
 ) -> None:
-    assert status_code(error) == code
+    assert http_status_code(error) == code
     assert status_body(error) == {
         "kind": "Status",
         "apiVersion": "v1",
@@ -43,7 +43,7 @@ def test_every_refused_subclass_maps_to_http_error_code() -> None:
 
     assert errors.Invalid in all_of(Refused)
     for kind in all_of(Refused):
-        assert 400 <= status_code(kind("text")) < 600
+        assert 400 <= http_status_code(kind("text")) < 600
 
 
 def test_status_details_contain_only_the_fields_that_are_set() -> None:

@@ -59,7 +59,7 @@ class AgentServer(MCPServer):
 
 
 def _user_error_message(failure: ToolError) -> str | None:
-    """Return None for a bug, which the SDK logs with its traceback."""
+    """Return the message for a user's error; None for a bug, which the SDK logs with its traceback."""
     match error := failure.__cause__:
         case GangerError() | OSError():
             return str(error)

@@ -7,23 +7,23 @@ from typing import NamedTuple
 
 from ganger.cli.agents.results import SourceAge
 from ganger.cli.settings import Settings
+from ganger.cli.source.backends import Questions
 from ganger.cli.source.cached_source import CachedSource
-from ganger.cli.source.choose import Questions
 from ganger.cli.source.local_questions import LocalQuestions
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.worker.clocks import wall_us
 
 
-class OpenQuestion(NamedTuple):
-    """The backend for one question, the age of its facts, and the `notes` so far."""
+class ToolCallContext(NamedTuple):
+    """The backend that answers one tool call, the age of its data, and the `notes` so far."""
 
     questions: Questions
     age: SourceAge | None
     notes: list[str]
 
     @property
-    def is_one_moment(self) -> bool:
+    def has_no_history(self) -> bool:
         """Whether the source is known to be a list, which has no past."""
         return isinstance(self.questions, LocalQuestions) and is_snapshot_without_history(
             self.questions.cluster.state
@@ -31,7 +31,7 @@ class OpenQuestion(NamedTuple):
 
 
 class ServedSource(CachedSource):
-    """A running cluster is listed when it is asked about. The other sources are opened at once."""
+    """The cluster data of an MCP server. A live cluster is listed on demand, other sources at once."""
 
     def __init__(
         self, settings: Settings, server: str | None, steady_s: Callable[[], float] = time.monotonic
@@ -41,12 +41,12 @@ class ServedSource(CachedSource):
             self.open()
 
     @contextmanager
-    def open_question(self) -> Iterator[OpenQuestion]:
-        with self.open_for_question() as (questions, notes):
-            yield OpenQuestion(questions, self._source_age(questions), notes)
+    def open_for_tool_call(self) -> Iterator[ToolCallContext]:
+        with self.locked_backend() as (questions, notes):
+            yield ToolCallContext(questions, self._data_freshness(questions), notes)
 
-    def _source_age(self, questions: Questions) -> SourceAge | None:
-        """A record ends with its recorder's last heartbeat. None for a server, which does not report it."""
+    def _data_freshness(self, questions: Questions) -> SourceAge | None:
+        """Return the time and age of the data (a record: its last heartbeat); None for a server."""
         if not isinstance(questions, LocalQuestions):
             return None
         log, at = questions.cluster.log, questions.cluster.clock.now()

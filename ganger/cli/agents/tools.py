@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from pydantic import Field
 
 from ganger.cli.agents import results
-from ganger.cli.agents.source import OpenQuestion, ServedSource
+from ganger.cli.agents.source import ServedSource, ToolCallContext
 from ganger.cli.agents.views import (
     pending_job_fields,
     quota_queue_fields,
@@ -25,13 +25,13 @@ from ganger.cli.agents.views import (
 from ganger.cli.console import staleness_notes
 from ganger.cli.errors import CannotDo
 from ganger.cli.manifest_files import PastedText
+from ganger.cli.source.backends import Questions
 from ganger.cli.source.changes import (
     RequestedChanges,
     WhatIfOptions,
     parse_node_changes,
     read_change_manifests,
 )
-from ganger.cli.source.choose import Questions
 from ganger.cli.source.job_names import format_closest_names, resolve_job_name, waiting_jobs_hint
 from ganger.cli.targets import NameQuery, PeriodQuery, parse_named_targets, split_name
 from ganger.domain.errors import NotFound
@@ -92,26 +92,28 @@ def to_compact_json(value: object) -> str:
 
 def truncate_to_fit(answer: Answer, most_bytes: int, next_page: NextPage = lambda _: "") -> Answer:
     """`answer` with as many entries of each list as fit. The entries are cut further until a few do."""
-    if _json_bytes(whole := _add_truncation_note(answer, Counter(), next_page)) <= most_bytes:
+    if _json_size_in_bytes(whole := _add_truncation_note(answer, Counter(), next_page)) <= most_bytes:
         return whole
     sizes = range(1, max(len(each) for each in (*answer.values(), [0]) if isinstance(each, list)) + 1)
 
-    def shortened(entries: int, inner: _InnerLimits) -> Answer:
+    def truncated_answer(entries: int, inner: _InnerLimits) -> Answer:
         cutter = _Truncator(inner)
         return _add_truncation_note(cutter.truncate_record(answer, entries), cutter.left_out, next_page)
 
     def max_fitting_entries(inner: _InnerLimits) -> int:
         return bisect_left(
-            sizes, True, key=lambda entries: _json_bytes(shortened(entries, inner)) > most_bytes
+            sizes,
+            True,
+            key=lambda entries: _json_size_in_bytes(truncated_answer(entries, inner)) > most_bytes,
         )
 
     inner = next(
         (each for each in _STEPS if max_fitting_entries(each) >= min(len(sizes), _MIN_ENTRIES)), _STEPS[-1]
     )
-    return shortened(max(max_fitting_entries(inner), 1), inner)
+    return truncated_answer(max(max_fitting_entries(inner), 1), inner)
 
 
-def _json_bytes(value: object) -> int:
+def _json_size_in_bytes(value: object) -> int:
     return len(to_compact_json(value).encode())
 
 
@@ -137,7 +139,7 @@ class _Truncator:
         for name, value in fields.items():
             if name not in _WHOLE_OR_NONE:
                 truncated[name] = self._truncate_value(name, value, entries)
-            elif _json_bytes(value) <= self._limits.whole_bytes:
+            elif _json_size_in_bytes(value) <= self._limits.whole_bytes:
                 truncated[name] = value
             else:
                 self.left_out[f"of `{name}`"] += len(value)
@@ -150,7 +152,7 @@ class _Truncator:
             if len(value) > entries and name != "items":  # those are on the next page
                 self.left_out[f"of `{name}`"] += len(value) - entries
             return [self._truncate_value(name, each, self._limits.entries) for each in value[:entries]]
-        if not isinstance(value, str) or (size := _json_bytes(value)) <= self._limits.text_bytes:
+        if not isinstance(value, str) or (size := _json_size_in_bytes(value)) <= self._limits.text_bytes:
             return value
         length = len(value) * self._limits.text_bytes // size
         self.left_out[f"characters of `{name}`"] += len(value) - length
@@ -158,7 +160,7 @@ class _Truncator:
 
 
 class Tools:
-    """A name without a namespace is looked for in `namespace` first."""
+    """The MCP tools. A name without a namespace is looked for in `namespace` first."""
 
     def __init__(self, source: ServedSource, namespace: str) -> None:
         self._source, self._namespace = source, namespace
@@ -171,11 +173,11 @@ class Tools:
         It checks all stages: controller, queue, creation of Pods, scheduling, binding and startup.
         """
         with (
-            self._source.open_question() as asked,
-            resolve_job_name(asked.questions, self._name_to_look_up(name, namespace), at) as target,
+            self._source.open_for_tool_call() as call,
+            resolve_job_name(call.questions, self._build_name_query(name, namespace), at) as target,
         ):
-            told, _ = asked.questions.why(target, at=at, level=1, deadline=None)
-        return _build_tool_result(asked, results.WhyAnswer, why_result_fields(told), max_kb)
+            told, _ = call.questions.why(target, at=at, level=1, deadline=None)
+        return _build_tool_result(call, results.WhyAnswer, why_result_fields(told), max_kb)
 
     def pending(
         self,
@@ -186,25 +188,27 @@ class Tools:
         max_kb: MaxKb = DEFAULT_MAX_KB,
     ) -> Annotated[CallToolResult, results.PendingAnswer]:
         """The jobs that have not started, each with its main cause. The most frequent cause is first."""
-        with self._source.open_question() as asked:
-            found = asked.questions.overview(namespace or None, at=at)
+        with self._source.open_for_tool_call() as call:
+            overview = call.questions.overview(namespace or None, at=at)
             jobs = (
-                _filter_jobs_by_name(asked.questions, self._name_to_look_up(name, namespace), at, found.items)
+                _filter_jobs_by_name(
+                    call.questions, self._build_name_query(name, namespace), at, overview.items
+                )
                 if name
-                else found.items
+                else overview.items
             )
-            if found.not_looked_at and not jobs:
-                asked.notes.append(found.not_looked_at)
+            if overview.not_looked_at and not jobs:
+                call.notes.append(overview.not_looked_at)
             if namespace and not jobs:
-                asked.notes.extend(waiting_jobs_hint(asked.questions, name or namespace, at))
+                call.notes.extend(waiting_jobs_hint(call.questions, name or namespace, at))
         fields = {
-            "notes": [*staleness_notes(found.not_watched), *found.lacks],
+            "notes": [*staleness_notes(overview.not_watched), *overview.lacks],
             "total": len(jobs),
             "causes": Counter(each.code for each in jobs),
             "items": map(pending_job_fields, jobs[offset:][: max_kb * _ITEMS_PER_KB]),
         }
         return _build_tool_result(
-            asked, results.PendingAnswer, fields, max_kb, _offset_pager(offset, len(jobs))
+            call, results.PendingAnswer, fields, max_kb, _make_next_offset_hint(offset, len(jobs))
         )
 
     def history(
@@ -218,22 +222,22 @@ class Tools:
     ) -> Annotated[CallToolResult, results.HistoryAnswer]:
         """What happened to a job or an object, also a deleted one, with the cause of each rejection."""
         with (
-            self._source.open_question() as asked,
-            resolve_job_name(asked.questions, self._name_to_look_up(name, namespace), until) as target,
+            self._source.open_for_tool_call() as call,
+            resolve_job_name(call.questions, self._build_name_query(name, namespace), until) as target,
         ):
             period, limit = PeriodQuery(since, until), max_kb * _ITEMS_PER_KB
-            page = asked.questions.story(target, period, newest_first=True, limit=limit, before=before)
+            page = call.questions.story(target, period, newest_first=True, limit=limit, before=before)
 
         def next_page(items: list[dict[str, Any]]) -> str:
             has_more = page.next is not None or len(items) < len(page.items)
             return f"before={items[-1]['position']}" if has_more else ""
 
         fields = {
-            "notes": [_ONE_MOMENT] if asked.is_one_moment else [],
+            "notes": [_ONE_MOMENT] if call.has_no_history else [],
             "summary": page.summary or "",
             "items": map(story_item_fields, page.items),
         }
-        return _build_tool_result(asked, results.HistoryAnswer, fields, max_kb, next_page)
+        return _build_tool_result(call, results.HistoryAnswer, fields, max_kb, next_page)
 
     def quota(
         self,
@@ -247,16 +251,16 @@ class Tools:
 
         A ResourceQuota is no queue. `why` tells if a ResourceQuota blocks a job.
         """
-        with self._source.open_question() as asked:
-            found = asked.questions.quota(at=at, queue=None)
-        found = _filter_queues(found, name, namespace)
+        with self._source.open_for_tool_call() as call:
+            listing = call.questions.quota(at=at, queue=None)
+        listing = _filter_queues(listing, name, namespace)
         fields = {
-            "notes": [*staleness_notes(found.not_watched), *found.notes],
-            "total": len(found.queues),
-            "items": map(quota_queue_fields, found.queues[offset:][: max_kb * _ITEMS_PER_KB]),
+            "notes": [*staleness_notes(listing.not_watched), *listing.notes],
+            "total": len(listing.queues),
+            "items": map(quota_queue_fields, listing.queues[offset:][: max_kb * _ITEMS_PER_KB]),
         }
         return _build_tool_result(
-            asked, results.QuotaAnswer, fields, max_kb, _offset_pager(offset, len(found.queues))
+            call, results.QuotaAnswer, fields, max_kb, _make_next_offset_hint(offset, len(listing.queues))
         )
 
     def whatif(
@@ -280,16 +284,16 @@ class Tools:
             raise CannotDo("give a change: manifests, delete, cordon, drain, or add_nodes with like")
         if (add_nodes is None) != (like is None):
             raise CannotDo("give add_nodes and like together")
-        with self._source.open_question() as asked:
-            target, about = self._name_to_look_up(name or "", namespace), None
+        with self._source.open_for_tool_call() as call:
+            target, about = self._build_name_query(name or "", namespace), None
             pasted = (
                 read_change_manifests(self._source.settings, [PastedText("manifests", manifests)])
                 if manifests
                 else None
             )
             if name and not _is_in_manifests(target, pasted or ()):
-                with resolve_job_name(asked.questions, target, at) as found_as:
-                    about, _ = asked.questions.why(found_as, at=at, level=0, deadline=0)
+                with resolve_job_name(call.questions, target, at) as found_as:
+                    about, _ = call.questions.why(found_as, at=at, level=0, deadline=0)
             home = (about and about.object.namespace) or target.namespace
             changes = RequestedChanges(
                 namespace=home,
@@ -300,8 +304,8 @@ class Tools:
                     [add_nodes or 0] if like else [], [like] if like else [], cordon, drain
                 ),
             )
-            found = asked.questions.whatif(WhatIfOptions(changes, at))
-        return _build_tool_result(asked, results.WhatIfAnswer, whatif_result_fields(found, about), max_kb)
+            found = call.questions.whatif(WhatIfOptions(changes, at))
+        return _build_tool_result(call, results.WhatIfAnswer, whatif_result_fields(found, about), max_kb)
 
     def report(
         self,
@@ -317,34 +321,34 @@ class Tools:
 
         A wait is from the creation of a job to its first start. Default: all the time of the source.
         """
-        with self._source.open_question() as asked:
-            found = asked.questions.report(PeriodQuery(since, until), by=by, namespace=namespace or None)
-        groups = [each for each in found.groups if (name or "") in each.name]
+        with self._source.open_for_tool_call() as call:
+            totals = call.questions.report(PeriodQuery(since, until), by=by, namespace=namespace or None)
+        groups = [each for each in totals.groups if (name or "") in each.name]
         if by == "job":
             groups.sort(key=lambda job: -job.wait_seconds.max)
         fields = {
-            **to_builtins(replace(found, groups=())),
-            "summary": summary_sentences(found),
+            **to_builtins(replace(totals, groups=())),
+            "summary": summary_sentences(totals),
             "items": to_builtins(groups[offset:][: max_kb * _ITEMS_PER_KB]),
         }
         return _build_tool_result(
-            asked, results.ReportAnswer, fields, max_kb, _offset_pager(offset, len(groups))
+            call, results.ReportAnswer, fields, max_kb, _make_next_offset_hint(offset, len(groups))
         )
 
-    def _name_to_look_up(self, name: str, namespace: str | None) -> NameQuery:
+    def _build_name_query(self, name: str, namespace: str | None) -> NameQuery:
         return NameQuery(tuple(name.split()), namespace or self._namespace, only=bool(namespace))
 
 
 def _build_tool_result(
-    asked: OpenQuestion,
+    call: ToolCallContext,
     model: type[results.ToolAnswer],
     fields: dict[str, Any],
     max_kb: int,
     next_page: NextPage = lambda _: "",
 ) -> CallToolResult:
-    """`fields` as a `model`. The newest notes come first, since the last ones may be left out."""
-    notes = [*fields.get("notes", ()), *reversed(asked.notes)]
-    whole = model.model_validate({**fields, "source": asked.age, "notes": notes})
+    """Validate `fields` as `model`, and truncate to `max_kb`. Newest notes first: the last may be cut."""
+    notes = [*fields.get("notes", ()), *reversed(call.notes)]
+    whole = model.model_validate({**fields, "source": call.age, "notes": notes})
     data = whole.model_dump(mode="json", by_alias=True, exclude_defaults=True)
     data = truncate_to_fit(data, max_kb * _BYTES_PER_KB, next_page)
     return CallToolResult(
@@ -352,7 +356,7 @@ def _build_tool_result(
     )
 
 
-def _offset_pager(offset: int, total: int) -> NextPage:
+def _make_next_offset_hint(offset: int, total: int) -> NextPage:
     return lambda items: f"offset={offset + len(items)}" if offset + len(items) < total else ""
 
 
@@ -387,6 +391,5 @@ def _filter_queues(listing: QuotaListing, name: str | None, namespace: str | Non
 
 
 def _is_in_manifests(target: NameQuery, manifests: Iterable[Mapping[str, Any]]) -> bool:
-    """Return whether one of `manifests` has the name of `target`."""
     name, metadata = split_name(target.words).name, (each.get("metadata") for each in manifests)
     return any(isinstance(each, dict) and each.get("name") == name for each in metadata)

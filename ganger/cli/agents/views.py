@@ -7,11 +7,11 @@ from msgspec.structs import asdict, replace
 
 from ganger.cli.agents.results import Said
 from ganger.cli.console import staleness_notes
-from ganger.cli.text.whatif import admission_lines, summary_line, warning_sentences
+from ganger.cli.text.whatif import kueue_admission_lines, summary_line, warning_sentences
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log import events as ev
 from ganger.whatif.affected_jobs import JobDifference
-from ganger.whatif.start_gate import effects_on_other_jobs
+from ganger.whatif.overall_result import effects_on_other_jobs
 from ganger.whatif.whatif import WhatIf
 from ganger.why.answer.explanation import Explanation
 from ganger.why.answer.headline import (
@@ -49,11 +49,11 @@ def why_result_fields(told: Explanation) -> Fields:
         ],
         "would_help": remedies_of(told),
         "holders": told.holders[:_MAX_CAPACITY_USERS],
-        "notes": [*staleness_notes(told.not_watched), *_search_limit_notes(told)],
+        "notes": [*staleness_notes(told.not_watched), *_remedy_search_notes(told)],
     }
 
 
-def _search_limit_notes(explanation: Explanation) -> Iterator[str]:
+def _remedy_search_notes(explanation: Explanation) -> Iterator[str]:
     if waits_or_may_not_run(explanation) and not explanation.findings:
         yield "The server gave no findings. It may be of an earlier release"
     if waits_or_may_not_run(explanation) and not explanation.would_help:
@@ -102,7 +102,7 @@ def whatif_result_fields(found: WhatIf, about: Explanation | None) -> Fields:
         "submitted": [
             {**asdict(job), "would_help": distinct_remedies(job.would_help)} for job in found.submitted
         ],
-        "admissions": [line.strip() for line in admission_lines(found, found.admissions)],
+        "admissions": [line.strip() for line in kueue_admission_lines(found, found.admissions)],
         "affected": affected,
         "still_waiting": found.waiting_by_cause,
     }
@@ -113,7 +113,9 @@ def _describe_job_outcome(result: WhatIf, about: Explanation) -> str:
     name = about.object.subject if about.job is None else about.job.subject
     names = {name, about.object.subject, about.entity, about.group}
     parts = [
-        _describe_effect(each) for each in result.jobs if not names.isdisjoint((each.job, *each.entities))
+        _describe_effect_on_job(each)
+        for each in result.jobs
+        if not names.isdisjoint((each.job, *each.entities))
     ]
     for same in result.waiting_by_cause:
         if same.jobs[0] in names:
@@ -127,6 +129,6 @@ def _describe_job_outcome(result: WhatIf, about: Explanation) -> str:
     return f"{name}: {'; '.join(parts)}"
 
 
-def _describe_effect(job: JobDifference) -> str:
+def _describe_effect_on_job(job: JobDifference) -> str:
     waits = f", and {count_noun(job.waiting, 'Pod')} of it would have no node" if job.waiting else ""
     return f"the effect on it is `{job.effect}`{waits}"

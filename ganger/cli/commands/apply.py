@@ -6,7 +6,7 @@ import click
 
 from ganger.cli import options
 from ganger.cli.console import warn
-from ganger.cli.manifest_files import Manifests, errors_with_location, read_manifests
+from ganger.cli.manifest_files import Manifests, add_location_to_errors, read_manifests
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.objects import RequestResult
 
@@ -38,10 +38,10 @@ def command(
         raise click.UsageError("no manifests given: use -f PATH, or -f - for standard input")
     manifests = read_manifests((*files, *more), recursive=recursive)
     if server is not None:
-        from ganger.cli.source.remote import RemoteObjects
+        from ganger.cli.source.remote import RemoteObjectReader
 
-        remote = RemoteObjects(server, settings.cluster)
-        with errors_with_location(manifests):
+        remote = RemoteObjectReader(server, settings.cluster)
+        with add_location_to_errors(manifests):
             for manifest in manifests:
                 _print_results(
                     [remote.apply(manifest, namespace=namespace, dry_run=dry_run)], dry_run=dry_run
@@ -59,7 +59,7 @@ def _apply_manifests(
     from ganger.cli.open_cluster import open_for_dry_run, open_for_writing
 
     opening = open_for_dry_run(settings) if dry_run else open_for_writing(settings)
-    with opening as cluster, errors_with_location(manifests):
+    with opening as cluster, add_location_to_errors(manifests):
         outcomes = cluster.apply(manifests, namespace=namespace, dry_run=dry_run)
     return [
         RequestResult(outcome.kind, outcome.key.rpartition("/")[2], outcome.change, outcome.warnings)

@@ -9,7 +9,7 @@ import click
 from ganger.cli import options
 from ganger.cli.console import warn
 from ganger.cli.errors import FromServer
-from ganger.cli.manifest_files import Manifests, errors_with_location, read_configuration
+from ganger.cli.manifest_files import Manifests, add_location_to_errors, read_configuration
 from ganger.cli.moments import parse_moment_option
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.flags import skip_store_options
@@ -17,8 +17,6 @@ from ganger.domain.admission.configuration.write import CONFIGURATION, dump_conf
 
 
 class _ShowByDefault(click.Group):
-    """A group whose default command is `show`."""
-
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Parse the arguments, with `show` before them if they name no command."""
         rest = skip_store_options(args)
@@ -82,7 +80,7 @@ def _current_configuration(settings: Settings, *, at: str | None, server: str | 
         from ganger.cli.source.client import Client
 
         return Client(server, settings.cluster).config(at=at)
-    from ganger.cli.source.choose import open_for_reading
+    from ganger.cli.source.backends import open_for_reading
 
     with open_for_reading(settings) as cluster:
         moment = parse_moment_option(cluster, at)
@@ -93,11 +91,11 @@ def _current_configuration(settings: Settings, *, at: str | None, server: str | 
 def _configure_in_store(
     settings: Settings, documents: Manifests, *, dry_run: bool
 ) -> tuple[str, Sequence[str]]:
-    """Return (`configured` or `unchanged`, warnings). Raises CannotDo with the place in the file."""
+    """Set the configuration; return `configured` or `unchanged`, and warnings. Raises CannotDo."""
     from ganger.cli.open_cluster import open_for_dry_run, open_for_writing
 
     opening = open_for_dry_run(settings) if dry_run else open_for_writing(settings)
-    with opening as cluster, errors_with_location(documents):
+    with opening as cluster, add_location_to_errors(documents):
         outcome = cluster.configure(documents[0], dry_run=dry_run)
     return outcome.change, outcome.warnings
 
@@ -105,7 +103,7 @@ def _configure_in_store(
 def _configure_remotely(
     server: str, settings: Settings, documents: Manifests, *, dry_run: bool
 ) -> tuple[str, Sequence[str]]:
-    """Like `_configure_in_store`, but on a server. Raises FromServer."""
+    """Set the configuration on a server; return its change and warnings. Raises FromServer."""
     from ganger.cli.source.client import Client
 
     client = Client(server, settings.cluster)

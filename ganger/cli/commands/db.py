@@ -33,11 +33,11 @@ def backup(settings: Settings, file: Path) -> None:
     Servers may keep writing: the backup has the store as it was when the command began. An existing FILE
     is replaced only when the backup is complete. Only you can read FILE.
     """
-    from ganger.cli.open_cluster import opened_store
+    from ganger.cli.open_cluster import open_configured_store
     from ganger.store.files.backup import write_backup
 
     with (
-        opened_store(settings, create=False) as store,
+        open_configured_store(settings, create=False) as store,
         _open_backup_output(file) as out,
         progress_bar("saving") as bar,
     ):
@@ -45,7 +45,7 @@ def backup(settings: Settings, file: Path) -> None:
     if file == STDIO_PATH:
         print_note(f"saved {_cluster_count_text(saved)}")
     else:
-        _print_cluster_heads(saved)
+        _print_log_heads_table(saved)
         print(f"saved {_cluster_count_text(saved)} in {file}")
 
 
@@ -60,13 +60,13 @@ def restore(settings: Settings, file: Path) -> None:
     """
     from ganger.cli.archives import display_name_of, rereadable_path
     from ganger.cli.errors import CannotDo
-    from ganger.cli.open_cluster import opened_store, save_snapshots
+    from ganger.cli.open_cluster import open_configured_store, save_snapshots_or_warn
     from ganger.store.errors import BadBackup, StoreMissing
     from ganger.store.files.backup import check_backup, require_empty_store, restore_backup
 
     with rereadable_path(file) as path:
         with path.open("rb") as content:
-            with suppress(StoreMissing), opened_store(settings, create=False) as store:
+            with suppress(StoreMissing), open_configured_store(settings, create=False) as store:
                 require_empty_store(store)
             try:
                 with progress_bar("checking") as bar:
@@ -74,14 +74,14 @@ def restore(settings: Settings, file: Path) -> None:
             except BadBackup as error:
                 raise CannotDo(f"{display_name_of(file)}: {error}") from error
         with (
-            opened_store(settings, create=True) as store,
+            open_configured_store(settings, create=True) as store,
             path.open("rb") as content,
             progress_bar("restoring") as bar,
         ):
             restored = restore_backup(store, content, progress=bar)
-            save_snapshots(store, [each.name for each in restored])
+            save_snapshots_or_warn(store, [each.name for each in restored])
             where = store.where
-    _print_cluster_heads(restored)
+    _print_log_heads_table(restored)
     print(f"restored {_cluster_count_text(restored)} into {where}")
 
 
@@ -90,11 +90,11 @@ def restore(settings: Settings, file: Path) -> None:
 @pass_settings
 def size(settings: Settings, output: str | None) -> None:
     """Show what takes the space: by table, and by cluster and type of event."""
-    from ganger.cli.open_cluster import opened_store
+    from ganger.cli.open_cluster import open_configured_store
     from ganger.cli.text.store_size import print_store_size
     from ganger.store.retention.sizes import measure_store_size
 
-    with opened_store(settings, create=False) as store:
+    with open_configured_store(settings, create=False) as store:
         found = measure_store_size(store)
     if output == "json":
         print_json(found)
@@ -108,12 +108,12 @@ def current(settings: Settings) -> int:
     """Print the schema version of the store; exit code 1 if it is not the newest."""
     from ganger.store.engine import schema_versions
 
-    found, wanted = schema_versions(settings.store)
-    if found == wanted:
-        print(f"{found} (up to date)")
+    version, wanted = schema_versions(settings.store)
+    if version == wanted:
+        print(f"{version} (up to date)")
         return 0
-    advice = "run `ganger db upgrade`" if found is None or found < wanted else "upgrade ganger"
-    print(f"{found or 'none'} (this ganger needs {wanted}: {advice})")
+    advice = "run `ganger db upgrade`" if version is None or version < wanted else "upgrade ganger"
+    print(f"{version or 'none'} (this ganger needs {wanted}: {advice})")
     return 1
 
 
@@ -121,14 +121,14 @@ def current(settings: Settings) -> int:
 @pass_settings
 def upgrade(settings: Settings) -> None:
     """Upgrade the schema of the store, or create it. Snapshots and the cache of reports are renewed."""
-    from ganger.cli.open_cluster import save_snapshots
+    from ganger.cli.open_cluster import save_snapshots_or_warn
     from ganger.store.catalog import stream_names
     from ganger.store.engine import open_store, upgrade_store
 
     before, now = upgrade_store(settings.store)
     print(f"{now} (up to date already)" if before == now else f"{before or 'none'} -> {now}")
     with closing(open_store(settings.store, create=False)) as store:
-        save_snapshots(store, stream_names(store))
+        save_snapshots_or_warn(store, stream_names(store))
         for name in stream_names(store):
             _save_report_cache(store, name)
 
@@ -152,7 +152,7 @@ def _save_report_cache(store: "Store", name: str) -> None:
 
 @contextmanager
 def _open_backup_output(file: Path) -> Iterator[BinaryIO]:
-    """Open the compressed stream to which a backup is written."""
+    """Open a zstd stream to `file`, or to standard output for `-`."""
     from ganger.cli.atomic_write import write_atomically
     from ganger.store.files.compression import open_zstd_writer
 
@@ -164,8 +164,7 @@ def _open_backup_output(file: Path) -> Iterator[BinaryIO]:
         yield out
 
 
-def _print_cluster_heads(saved: "Sequence[BackedUpCluster]") -> None:
-    """Print the head of each cluster, as `ganger log head` does."""
+def _print_log_heads_table(saved: "Sequence[BackedUpCluster]") -> None:
     if saved:
         rows = [[name, str(head.position), head.hash.hex()] for name, head in saved]
         from ganger.cli.text.tables import print_table

@@ -7,7 +7,7 @@ import click
 
 from ganger.cli import options
 from ganger.cli.console import print_note
-from ganger.cli.manifest_files import errors_with_location, read_manifests
+from ganger.cli.manifest_files import add_location_to_errors, read_manifests
 from ganger.cli.named_objects import require_existing
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.objects import RequestResult
@@ -19,7 +19,7 @@ REMOVAL_CONDITIONS = {
     "PodGroup": "its Pods have ended",
     "CompositePodGroup": "no group names it as its parent",
 }
-"""When a group that is being deleted is removed."""
+"""The condition on which a terminating group is removed, by its kind."""
 
 
 @click.command()
@@ -55,9 +55,9 @@ def command(
     """
     targets = _targets_to_delete(words, files, namespace, recursive=recursive)
     if server is not None:
-        from ganger.cli.source.remote import RemoteObjects
+        from ganger.cli.source.remote import RemoteObjectReader
 
-        changes = RemoteObjects(server, settings.cluster).delete(
+        changes = RemoteObjectReader(server, settings.cluster).delete(
             targets, grace=grace_period, ignore_not_found=ignore_not_found, dry_run=dry_run
         )
     else:
@@ -86,7 +86,7 @@ def _targets_to_delete(
             raise click.UsageError(f"no name given: name the {targets[0].kind.plural} to delete")
         return targets
     manifests = read_manifests(files, recursive=recursive)
-    with errors_with_location(manifests):
+    with add_location_to_errors(manifests):
         return [target_in_manifest(manifest, namespace) for manifest in manifests]
 
 
@@ -106,7 +106,7 @@ def _delete_from_store(
     ignore_not_found: bool,
     dry_run: bool,
 ) -> list[RequestResult]:
-    from ganger.cli.source.choose import open_for_reading
+    from ganger.cli.source.backends import open_for_reading
 
     with open_for_reading(settings, writable=not dry_run) as cluster:
         if ignore_not_found:

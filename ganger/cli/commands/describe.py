@@ -9,7 +9,7 @@ import click
 from ganger.cli import options
 from ganger.cli.console import wrap_for_stream
 from ganger.cli.settings import Settings, pass_settings
-from ganger.cli.source.choose import Objects, open_objects
+from ganger.cli.source.backends import Objects, open_object_backend
 from ganger.cli.source.objects import ApiObject
 from ganger.domain.kube.kinds import POD, Kind
 from ganger.tables.status_words import pod_group_name
@@ -23,15 +23,15 @@ MAX_HISTORY_ENTRIES = 10
 @options.namespace_option
 @options.at_option
 @options.server_option
-@options.observed_options("-f")
+@options.cluster_source_options("-f")
 @pass_settings
 def command(
     settings: Settings, words: tuple[str, ...], namespace: str, at: str | None, server: str | None
 ) -> None:
     """Print an object in detail, with its Events and recent history."""
-    from ganger.cli.text.describe import RelatedItems, describe_lines
+    from ganger.cli.text.describe import RelatedItems, kubectl_describe_lines
 
-    with open_objects(settings, server=server, at=at) as objects:
+    with open_object_backend(settings, server=server, at=at) as objects:
         for number, (kind, place, name) in enumerate(objects.named(words, namespace)):
             shown = objects.one(kind, place, name)
             entries = deque(objects.history(kind, place, name), maxlen=MAX_HISTORY_ENTRIES)
@@ -40,7 +40,7 @@ def command(
             )
             if number:
                 print("\n")
-            lines = describe_lines(kind, shown, objects.facts(kind, shown), related)
+            lines = kubectl_describe_lines(kind, shown, objects.facts(kind, shown), related)
             print(
                 "\n".join(
                     wrap_for_stream(line, sys.stdout, hang=4)

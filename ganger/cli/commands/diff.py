@@ -53,7 +53,7 @@ def command(
     asked = ObservedCluster(context=context, kubeconfig=kubeconfig, overrides=settings.overrides)
     running = settings.observed if asked == ObservedCluster() else asked
     if isinstance(since, Path):
-        difference = _diff_against_file(since, until, running, settings, server=server)
+        difference = _diff_from_saved_file(since, until, running, settings, server=server)
     elif isinstance(until, Path) or running is not None:
         raise click.UsageError("a running cluster or a file has no past: --from must be a file, too")
     else:
@@ -65,7 +65,7 @@ def command(
     return 0 if difference.same else 1
 
 
-def _diff_against_file(
+def _diff_from_saved_file(
     since: Path,
     until: str | Path | None,
     running: ObservedCluster | None,
@@ -80,15 +80,15 @@ def _diff_against_file(
         running = ObservedCluster((until,))
     if running is None or isinstance(until, str):
         raise click.UsageError("give what to compare the file with: --to FILE or --context NAME")
-    from ganger.cli.observing import open_comparison
-    from ganger.history.diff import compare_moments
+    from ganger.cli.observing import open_cluster_for_diff
+    from ganger.history.diff import diff_cluster_between
 
-    with open_comparison(ObservedCluster((since,)), running, settings.declarations or ()) as (
+    with open_cluster_for_diff(ObservedCluster((since,)), running, settings.declarations or ()) as (
         cluster,
         first,
         second,
     ):
-        return compare_moments(cluster, first, second)
+        return diff_cluster_between(cluster, first, second)
 
 
 def _diff_between_moments(
@@ -98,10 +98,10 @@ def _diff_between_moments(
         from ganger.cli.source.client import Client
 
         return Client(server, settings.cluster).diff(since, until)
-    from ganger.cli.source.choose import open_for_reading
-    from ganger.history.diff import compare_moments
+    from ganger.cli.source.backends import open_for_reading
+    from ganger.history.diff import diff_cluster_between
 
     with open_for_reading(settings) as cluster:
         first = parse_moment_option(cluster, since, "--since/--from")
         assert first is not None
-        return compare_moments(cluster, first, parse_moment_option(cluster, until, "--until/--to"))
+        return diff_cluster_between(cluster, first, parse_moment_option(cluster, until, "--until/--to"))

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     help="Print at most N, the newest ones.",
 )
 @options.output_option("json", "yaml")
-@options.observed_options("-f")
+@options.cluster_source_options("-f")
 @pass_settings
 def command(
     settings: Settings,
@@ -50,7 +50,7 @@ def command(
     The exit code is 0 if there is none, and 1 if there are some.
     """
     from ganger.cli.named_objects import find_object
-    from ganger.cli.source.choose import open_for_reading
+    from ganger.cli.source.backends import open_for_reading
     from ganger.why.disagreements.listing import find_disagreements
 
     with open_for_reading(settings) as cluster:
@@ -75,7 +75,7 @@ def command(
             for each in listing.items
         )
         print("\n\n".join(map("\n".join, told)))
-    _print_notes(listing, output)
+    _note_omissions_and_hints(listing, output)
     if listing.items:
         raise click.exceptions.Exit(1)
 
@@ -95,16 +95,16 @@ def _disagreement_lines(disagreement: "SchedulerDisagreement") -> list[str]:
     return [replace_unsafe_characters(" ".join(line.splitlines())) for line in lines]
 
 
-def _format_as_yaml_list(found: "SchedulerDisagreement") -> str:
+def _format_as_yaml_list(disagreement: "SchedulerDisagreement") -> str:
     from ganger.tables.object_output import format_json_or_yaml
 
-    comment = "".join(f"# {line}\n" for line in _disagreement_lines(found))
+    comment = "".join(f"# {line}\n" for line in _disagreement_lines(disagreement))
     return comment + format_json_or_yaml(
-        {"apiVersion": "v1", "kind": "List", "items": list(found.manifests)}, "yaml"
+        {"apiVersion": "v1", "kind": "List", "items": list(disagreement.manifests)}, "yaml"
     )
 
 
-def _print_notes(listing: "DisagreementList", output: str | None) -> None:
+def _note_omissions_and_hints(listing: "DisagreementList", output: str | None) -> None:
     if not listing.items:
         print_note("No disagreements.")
     elif output is None:

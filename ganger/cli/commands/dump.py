@@ -52,13 +52,13 @@ def command(
     from ganger.cli.atomic_write import write_atomically
     from ganger.cli.console import format_kind_counts
     from ganger.domain.workloads.read_scope import summarize_missing_rights
-    from ganger.sources.api_server.opening import open_cluster
+    from ganger.sources.api_server.opening import open_live_cluster_source
     from ganger.sources.reading.dump_writer import write_dump
     from ganger.sources.reading.files import ReadTally
     from ganger.store.files.compression import open_archive
 
     tally = ReadTally(declarations=settings.declarations or ())
-    with open_cluster(
+    with open_live_cluster_source(
         context,
         kubeconfig,
         namespace=namespace,

@@ -37,11 +37,12 @@ def _kinds_to_dump(context: str | None, kubeconfig: Path | None, settings: Setti
     """The kinds that the cluster serves, or those of every cluster if it cannot be asked."""
     from ganger.domain.workloads.needed_kinds import ALWAYS_SERVED_KINDS
     from ganger.sources.api_server.errors import NoKubeconfig, Unreachable
-    from ganger.sources.api_server.opening import find_access, kinds_to_read
+    from ganger.sources.api_server.opening import discover_needed_kinds, resolve_cluster_access
 
     try:
-        return kinds_to_read(
-            find_access(context, kubeconfig, overrides=settings.overrides), settings.declarations or ()
+        return discover_needed_kinds(
+            resolve_cluster_access(context, kubeconfig, overrides=settings.overrides),
+            settings.declarations or (),
         )
     except (NoKubeconfig, Unreachable) as error:
         print_note(str(error))

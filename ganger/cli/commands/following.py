@@ -72,14 +72,14 @@ _OPTIONS = (
 
 
 def recording_options(command: Command) -> Command:
-    """Add the options that `run_against_cluster` takes, except `--context` and `--kubeconfig`."""
+    """Add the options that `run_recorder_until_signal` takes, except `--context` and `--kubeconfig`."""
     command = serve_options(command)
     for option in reversed(_OPTIONS):
         command = option(command)
     return command
 
 
-def run_against_cluster(
+def run_recorder_until_signal(
     settings: Settings,
     doing: "Callable[[Cluster], str]",
     begin: "Callable[[Cluster, ApiClient, Keep], RecorderOrScheduler]",
@@ -94,9 +94,9 @@ def run_against_cluster(
     serves: bool,
     serving: ServerOptions,
 ) -> None:
-    """Run the recorder or scheduler that `begin` creates, until a signal. `doing` opens the first note."""
+    """Run the recorder or scheduler that `begin` creates, until a signal. `doing` names the activity."""
     if not serves:
-        _refuse_serve_options()
+        _reject_options_needing_serve()
     elif settings.overrides != NO_OVERRIDES:  # --auth kubernetes would ask without them
         raise click.UsageError("with --serve, put what kubectl's flags say into a context of the kubeconfig")
     for option in ("host", "namespaces"):
@@ -105,7 +105,7 @@ def run_against_cluster(
     with Shutdown() as ending, print_logs_as_notes("ganger.recorder"):
         from ganger.cli.open_cluster import open_for_writing
         from ganger.cli.recording import (
-            prepare_server,
+            open_server_runner,
             run_recorder_thread,
             serve_metrics,
             serve_until_shutdown,
@@ -113,12 +113,14 @@ def run_against_cluster(
         )
         from ganger.replay.exporting.retention import prune_in_background
         from ganger.sources.api_server.client import ApiClient
-        from ganger.sources.api_server.opening import find_access
+        from ganger.sources.api_server.opening import resolve_cluster_access
 
         use_one_malloc_arena()
         with (
-            prepare_server(settings, serving) if serves else nullcontext() as serve,
-            closing(ApiClient(find_access(context, kubeconfig, overrides=settings.overrides))) as client,
+            open_server_runner(settings, serving) if serves else nullcontext() as serve,
+            closing(
+                ApiClient(resolve_cluster_access(context, kubeconfig, overrides=settings.overrides))
+            ) as client,
             open_for_writing(Settings(settings.store, settings.cluster)) as cluster,
         ):
             recorder = begin(cluster, client, keep)
@@ -139,7 +141,7 @@ def run_against_cluster(
                     ending.wait()
 
 
-def _refuse_serve_options() -> None:
+def _reject_options_needing_serve() -> None:
     names = {field.name for field in fields(ServerOptions)} - {"context", "kubeconfig"}
     for option in click.get_current_context().command.params:
         if option.name in names and options.is_option_given(option.name):

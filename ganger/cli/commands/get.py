@@ -8,12 +8,12 @@ import click
 from ganger.cli import options
 from ganger.cli.console import align_columns, current_screen, escape_to_one_line, print_note, wants_colour
 from ganger.cli.settings import Settings, pass_settings
-from ganger.cli.source.choose import Objects, open_objects
+from ganger.cli.source.backends import Objects, open_object_backend
 from ganger.cli.source.objects import ApiObject, labels_of
 from ganger.cli.targets import NamedObject, parse_targets
 from ganger.domain.admission.label_selectors import LabelSelector, matches_labels
 from ganger.domain.kube.kinds import Kind, kind_or_event_named
-from ganger.history.lookup.find import found_in_clause
+from ganger.history.lookup.find import found_in_namespaces_text
 from ganger.tables.printer_columns import Header
 
 Tables = dict[tuple[Kind, tuple[Header, ...]], list[tuple[ApiObject, list[str]]]]
@@ -36,7 +36,7 @@ _ESSENTIAL_COLUMNS = ("NAMESPACE", "NAME", "STATUS", "OBJECT", "MESSAGE")
 @options.output_option("json", "yaml", "wide", "name")
 @options.at_option
 @options.server_option
-@options.observed_options("-f")
+@options.cluster_source_options("-f")
 @pass_settings
 def command(
     settings: Settings,
@@ -57,23 +57,25 @@ def command(
     if any(target.name for target in targets) and (all_namespaces or selector):
         raise click.UsageError("give either names or -A and -l, not both")
     place = None if all_namespaces else namespace
-    with open_objects(settings, server=server, at=at) as objects:
+    with open_object_backend(settings, server=server, at=at) as objects:
         if output in (None, "wide"):
             tables = _build_tables(objects, targets, place, selector)
             _print_tables(tables, wide=output == "wide", namespaces=all_namespaces)
             nothing = not tables
         else:
-            found = [
+            selected = [
                 (kind, shown)
                 for kind, namespace, name in targets
                 for shown in _select_objects(objects, kind, namespace if name else place, name, selector)
             ]
             if output == "name":
-                for kind, shown in found:
+                for kind, shown in selected:
                     print(escape_to_one_line(f"{kind.singular}/{shown['metadata']['name']}"))
             else:
-                _print_manifests([shown for _, shown in found], output, one=_is_single_named_object(targets))
-            nothing = output == "name" and not found
+                _print_manifests(
+                    [shown for _, shown in selected], output, one=_targets_one_named_object(targets)
+                )
+            nothing = output == "name" and not selected
         if nothing:
             _note_nothing_found(objects, targets, place, selector)
 
@@ -87,21 +89,20 @@ def _select_objects(
     return [shown for shown in objects.all(kind, namespace) if matches_labels(selector, labels_of(shown))]
 
 
-def _is_single_named_object(targets: Sequence[NamedObject]) -> bool:
+def _targets_one_named_object(targets: Sequence[NamedObject]) -> bool:
     return len(targets) == 1 and bool(targets[0].name)
 
 
-def _print_manifests(found: Sequence[ApiObject], output: str, *, one: bool) -> None:
+def _print_manifests(manifests: Sequence[ApiObject], output: str, *, one: bool) -> None:
     from ganger.tables.object_output import format_json_or_yaml
 
-    body = found[0] if one else {"apiVersion": "v1", "kind": "List", "items": list(found)}
+    body = manifests[0] if one else {"apiVersion": "v1", "kind": "List", "items": list(manifests)}
     sys.stdout.write(format_json_or_yaml(body, output))
 
 
 def _build_tables(
     objects: Objects, targets: Sequence[NamedObject], namespace: str | None, selector: LabelSelector
 ) -> Tables:
-    """Return the selected objects, in one table for each kind that has any."""
     tables: Tables = {}
     for kind, own, name in targets:
         found, table = objects.table(kind, own if name else namespace, name)
@@ -129,11 +130,11 @@ def _print_tables(tables: Tables, *, wide: bool, namespaces: bool) -> None:
         if namespaces and kind.namespaced:
             first = ["NAMESPACE", *(shown["metadata"]["namespace"] for shown, _ in rows)]
             table = [[cell, *cells] for cell, cells in zip(first, table, strict=True)]
-        _print_table(table, wide=wide)
+        _print_table_fitted_to_screen(table, wide=wide)
 
 
-def _print_table(table: Sequence[Sequence[str]], *, wide: bool) -> None:
-    """Print a table. A narrow screen loses its last columns, unless all were asked for."""
+def _print_table_fitted_to_screen(table: Sequence[Sequence[str]], *, wide: bool) -> None:
+    """Print a table. On a narrow screen, drop its last columns unless `wide` is set."""
     lines, screen = align_columns(table), current_screen()
     if not wants_colour(sys.stdout) and (screen.is_pipe or max(map(len, lines)) <= screen.width):
         print("\n".join(lines))  # the same lines, without the time to import rich
@@ -157,4 +158,4 @@ def _note_nothing_found(
     elsewhere = [shown for kind in kinds for shown in _select_objects(objects, kind, None, "", selector)]
     if elsewhere:
         namespaces = sorted({shown["metadata"]["namespace"] for shown in elsewhere})
-        print_note(f"{found_in_clause(namespaces)}: use -n or -A")
+        print_note(f"{found_in_namespaces_text(namespaces)}: use -n or -A")

@@ -11,7 +11,7 @@ from ganger.cli import options
 from ganger.cli.console import current_screen, print_json, print_text
 from ganger.cli.moments import MomentParam
 from ganger.cli.settings import Settings, pass_settings
-from ganger.cli.source.choose import open_questions
+from ganger.cli.source.backends import open_question_backend
 from ganger.cli.targets import NameQuery, PeriodQuery
 from ganger.domain.log.events import PAYLOADS
 from ganger.history.history import HistoryEntry
@@ -37,7 +37,7 @@ from ganger.tables.unsafe_characters import escape_unsafe_characters
 @click.option("--limit", type=options.WholeNumber(1), metavar="N", help="Print only the first N entries.")
 @options.output_option("json", "wide")
 @options.server_option
-@options.observed_options("-f")
+@options.cluster_source_options("-f")
 @pass_settings
 def command(
     settings: Settings,
@@ -64,7 +64,7 @@ def command(
         NameQuery(words, namespace, options.is_option_given("namespace")),
         PeriodQuery(since, until, uid),
     )
-    with open_questions(settings, server) as questions:
+    with open_question_backend(settings, server) as questions:
         if story:
             page = questions.story(target, period, types=types, newest_first=order == "newest", limit=limit)
             if output == "json":
@@ -76,7 +76,7 @@ def command(
         asked: Iterable[HistoryEntry] = (each for each in found if not types or each.type in types)
         entries = islice(reversed(deque(asked, limit)) if order == "newest" else asked, limit)
         if output == "json":
-            _print_json(entries)
+            _stream_entries_as_json(entries)
         else:
             print_text(render_history(entries, wide=output == "wide", screen=current_screen()))
 
@@ -95,8 +95,7 @@ def _filter_by_position(
     return entries
 
 
-def _print_json(entries: Iterable[HistoryEntry]) -> None:
-    """Print `entries` as a JSON list, each when it is read."""
+def _stream_entries_as_json(entries: Iterable[HistoryEntry]) -> None:
     separator = "["
     for entry in entries:
         print(f"{separator}\n{escape_unsafe_characters(msgspec.json.encode(entry).decode())}", end="")

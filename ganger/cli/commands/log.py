@@ -44,7 +44,7 @@ def head(settings: Settings) -> None:
     from ganger.cli.open_cluster import open_log
 
     with open_log(settings) as log:
-        print(_format_head(log.head()))
+        print(_format_position_and_hash(log.head()))
 
 
 @command.command()
@@ -63,7 +63,7 @@ def verify(settings: Settings) -> int:
         except CorruptLog as error:
             print(f"corrupt: {error}")
             return 1
-    print(f"{_format_head(found)} verified")
+    print(f"{_format_position_and_hash(found)} verified")
     return 0
 
 
@@ -102,12 +102,12 @@ def export(
         elif since is None and until is None and codebook is None:
             written = _export_whole_log(settings, file)
         else:
-            from ganger.cli.source.choose import open_for_reading
+            from ganger.cli.source.backends import open_for_reading
 
             with open_for_reading(settings) as cluster:
-                written = _export_range(cluster, file, *_position_range(cluster, since, until), codebook)
+                written = _export_range(cluster, file, *_parse_export_range(cluster, since, until), codebook)
     if file not in (None, STDIO_PATH):
-        print_note(f"{file}: {_format_head(written)}")
+        print_note(f"{file}: {_format_position_and_hash(written)}")
 
 
 @command.command("import")
@@ -137,9 +137,9 @@ def import_(settings: Settings, files: Sequence[Path]) -> None:
         head = (
             import_exported_log(settings, paths[exported[0]])
             if exported
-            else _import_observed(settings, paths)
+            else _import_observed_cluster(settings, paths)
         )
-    print(_format_head(head))
+    print(_format_position_and_hash(head))
 
 
 @command.command()
@@ -177,13 +177,13 @@ def prune(settings: Settings, before: str, dry_run: bool) -> None:
     print(f"removed {count_noun(removed, 'event')}{' (dry run)' if dry_run else ''}")
     if base.position:
         print(f"kept {count_noun(carried, 'older event')} of objects that existed at {rfc3339(base.at)}")
-        print(f"the log {'would continue' if dry_run else 'continues'} {_format_head(base)}")
+        print(f"the log {'would continue' if dry_run else 'continues'} {_format_position_and_hash(base)}")
 
 
-def _import_observed(settings: Settings, paths: Mapping[Path, Path]) -> LogHead:
+def _import_observed_cluster(settings: Settings, paths: Mapping[Path, Path]) -> LogHead:
     """Import what was observed of a cluster. `paths` maps each file to the path of its content."""
     from ganger.cli.archives import display_name_of
-    from ganger.cli.observing import has_log_source, missing_data_notes, print_read_summary
+    from ganger.cli.observing import has_source_with_history, missing_data_notes, print_read_summary
     from ganger.sources.reading.files import ReadTally, open_file_source
     from ganger.sources.reading.write_observations import write_sources_to_log
     from ganger.worker.clocks import VirtualClock
@@ -198,7 +198,7 @@ def _import_observed(settings: Settings, paths: Mapping[Path, Path]) -> LogHead:
         unread = write_sources_to_log(cluster, clock, sources, declarations=tally.declarations)
         missing, head = missing_data_notes(cluster), cluster.log.head()
     print_read_summary(
-        tally, unread, clock.now(), missing, log=has_log_source(sources), of=cluster.state.observed
+        tally, unread, clock.now(), missing, log=has_source_with_history(sources), of=cluster.state.observed
     )
     return head
 
@@ -219,13 +219,13 @@ def _export_whole_log(settings: Settings, file: Path | None) -> LogHead:
         return export_log(log, out, progress=lambda done: bar(done, newest.position))
 
 
-def _position_range(cluster: "Cluster", since: str | None, until: str | None) -> tuple[int, int | None]:
-    """The position after which to begin, and the last position; 0 and None: no limit. Batches stay whole."""
-    from ganger.replay.exporting.log_window import align_to_batches
+def _parse_export_range(cluster: "Cluster", since: str | None, until: str | None) -> tuple[int, int | None]:
+    """Return the positions (after, up to) to export, in whole batches; 0 and None mean no limit."""
+    from ganger.replay.exporting.log_window import align_range_to_batches
 
     since_when = parse_moment_option(cluster, since, "--since", may_precede=True)
     until_when = parse_moment_option(cluster, until, "--until")
-    begin, end = align_to_batches(
+    begin, end = align_range_to_batches(
         cluster.log, since_when and since_when.position, until_when and until_when.position
     )
     if end is not None and end < begin:
@@ -239,7 +239,7 @@ def _export_range(
     """Write the events after `begin` up to `end`, with the pseudonyms of `codebook` if there is one."""
     from tempfile import TemporaryFile
 
-    from ganger.replay.exporting.log_window import carried_positions, window_beginning_at
+    from ganger.replay.exporting.log_window import build_window_beginning, older_event_positions_needed
     from ganger.replay.exporting.redact import redact_log
     from ganger.store.files.archive import export_log
 
@@ -249,9 +249,9 @@ def _export_range(
             bar(done, cluster.state.position)
 
         if codebook is None:
-            beginning = window_beginning_at(cluster, begin)
+            beginning = build_window_beginning(cluster, begin)
             return export_log(cluster.log, out, beginning=beginning, until=end, progress=show_progress)
-        carried = carried_positions(cluster.log, cluster.state_at(begin)) if begin else ()
+        carried = older_event_positions_needed(cluster.log, cluster.state_at(begin)) if begin else ()
         with cluster.log.consistent_view() as log:
             head, codes = redact_log(
                 log,
@@ -276,8 +276,8 @@ def _export_from_server(
     """
     from tempfile import TemporaryDirectory
 
-    from ganger.cli.open_cluster import opened_store
-    from ganger.cli.source.choose import open_for_reading
+    from ganger.cli.open_cluster import open_configured_store
+    from ganger.cli.source.backends import open_for_reading
     from ganger.cli.source.client import Client
     from ganger.cli.source.remote_export import download_export, export_position_range, stream_export_lines
     from ganger.store.files.importing import import_log
@@ -290,7 +290,7 @@ def _export_from_server(
     with TemporaryDirectory(prefix="ganger-") as folder:
         copy = Settings(str(Path(folder) / "export.db"), name)
         with (
-            opened_store(copy, create=True, durable=False) as store,
+            open_configured_store(copy, create=True, durable=False) as store,
             stream_export_lines(client, PeriodQuery(until=None if end is None else str(end))) as lines,
             progress_bar("downloading") as bar,
         ):
@@ -317,5 +317,5 @@ def _open_export_output(file: Path | None) -> Iterator[BinaryIO]:
         yield out
 
 
-def _format_head(head: LogHead) -> str:
+def _format_position_and_hash(head: LogHead) -> str:
     return f"{head.position} {head.hash.hex()}"

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 @click.command()
 @options.server_option
 @options.namespace_option
-@options.observed_options("-f")
+@options.cluster_source_options("-f")
 @pass_settings
 def command(settings: Settings, server: str | None, namespace: str) -> None:
     """Answer the questions of an agent, as an MCP server on standard input and output.
@@ -54,9 +54,9 @@ def _serve_mcp(source: "ServedSource", namespace: str, ending: Shutdown) -> None
 
         AgentServer(Tools(source, namespace)).serve()
     except Exception as error:  # noqa: BLE001 — raised in the main thread
-        ending.end(error)
+        ending.request(error)
     else:
-        ending.end()
+        ending.request()
 
 
 def _is_standard_input(file: Path) -> bool:

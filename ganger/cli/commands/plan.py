@@ -33,7 +33,7 @@ _MAX_AMOUNTS = {"gpu": 10**6, "cpu": 10**6, "memory": 1 << 50}
 
 
 class NodeResourcesParam(click.ParamType):
-    """The resources of a node, parsed to quantities by resource name."""
+    """An option such as `gpu=8,cpu=96`, parsed to quantities by resource name."""
 
     name = "gpu=N,cpu=N,memory=SIZE"
 
@@ -172,24 +172,28 @@ def command(
     from ganger.cli.text.plan import render_plan
     from ganger.plan.executors import dask_executor, process_pool
     from ganger.plan.load import drop_jobs_fitting_no_node
-    from ganger.plan.memory import limit_to_free_memory
+    from ganger.plan.memory import limit_process_to_free_memory
     from ganger.plan.node_pool import (
         default_node_pool,
-        describe_nodes_column,
+        nodes_column_footnote,
         pool_has_node_changes,
         pool_of_nodes_like,
     )
     from ganger.plan.plan import CapacityPlanner, RunName
 
-    settings = _settings_with_source(
+    settings = _with_running_cluster_options(
         settings, trace, context, kubeconfig, {"--since": since, "--until": until}
     )
     _reject_option_conflict({"--dask": dask}, {"--workers": workers})
-    _require_chart_folder(chart)
-    click.get_current_context().with_resource(limit_to_free_memory())
+    _require_chart_folder_exists(chart)
+    click.get_current_context().with_resource(limit_process_to_free_memory())
     configs = {name: _resolve_policy_config(name) for name in named or (KUBE_SCHEDULER, GPU)}
-    load, store_config = _read_load(
-        settings, trace, since, until, partial(_with_default_nodes, node=node, nodes=nodes, goal=goal)
+    load, store_config = _read_load_and_store_config(
+        settings,
+        trace,
+        since,
+        until,
+        partial(_with_nodes_if_trace_has_none, node=node, nodes=nodes, goal=goal),
     )
     load = (as_it_was := drop_jobs_fitting_no_node(load)).with_speedup(speedup)
     pool = pool_of_nodes_like(load, like) if nodes or goal or like else default_node_pool(load)
@@ -205,7 +209,7 @@ def command(
     counts = [(each, False) for each in nodes] or [
         (len(pool), pool_has_node_changes(load, pool) and goal is None)
     ]
-    loads, baseline, series = _variants_to_compare(
+    loads, baseline, series = _loads_baseline_and_variants(
         load,
         queues,
         list(configs),
@@ -224,8 +228,9 @@ def command(
         with suppress(KeyboardInterrupt):
             planner.execute_runs([baseline, *(RunName(*each, *count) for each in series for count in counts)])
             if goal is not None:
-                planner.search_node_counts(
-                    series, _recorded_baseline(as_it_was, store_config, has_own_nodes=node is None)
+                planner.search_node_counts_for_goal(
+                    series,
+                    _unchanged_cluster_if_recorded(as_it_was, store_config, has_own_nodes=node is None),
                 )
             is_complete = True
     plan = planner.build_plan(complete=is_complete)
@@ -239,7 +244,7 @@ def command(
             nodes or (len(pool),),
             by=by,
             is_as_it_was=store_policy is not None and speedup == 1,
-            last_sentence=describe_nodes_column(load, pool),
+            last_sentence=nodes_column_footnote(load, pool),
             screen=current_screen(),
         )
         print_text(text)
@@ -251,14 +256,14 @@ def command(
         click.get_current_context().exit(1)
 
 
-def _settings_with_source(
+def _with_running_cluster_options(
     settings: Settings,
     trace: Path | None,
     context: str | None,
     kubeconfig: Path | None,
     window: dict[str, object],
 ) -> Settings:
-    """`settings`, with the running cluster if one is named. Only a store has a `window` of time."""
+    """Return `settings` with the running cluster, if one is named. Reject conflicting options."""
     if context is not None or kubeconfig is not None:
         settings = replace(settings, observed=ObservedCluster((), context, kubeconfig, settings.overrides))
     _reject_option_conflict({"TRACE": trace}, {"--context": context, "--kubeconfig": kubeconfig, **window})
@@ -266,7 +271,7 @@ def _settings_with_source(
     return settings
 
 
-def _recorded_baseline(
+def _unchanged_cluster_if_recorded(
     load: "Load", store_config: "SchedulerConfigured | None", *, has_own_nodes: bool
 ) -> "UnchangedCluster | None":
     """Return the setup whose run can be checked against the recorded waits; None if there is none."""
@@ -291,7 +296,7 @@ def _reject_option_conflict(one: dict[str, object], others: dict[str, object]) -
             raise click.UsageError(f"{other} does not go with {name}", click.get_current_context())
 
 
-def _variants_to_compare(
+def _loads_baseline_and_variants(
     load: "Load",
     queues: tuple[str, ...],
     policies: list[str],
@@ -305,22 +310,22 @@ def _variants_to_compare(
     nodes, and whether they are as recorded.
     """
     from ganger.plan.plan import RunName
-    from ganger.plan.queues.queue_files import loads_by_queue_set, own_queue_set_name
+    from ganger.plan.queues.queue_files import loads_by_queue_set, recorded_queue_set_name
 
-    own = own_queue_set_name(load)
-    loads = loads_by_queue_set(load, queues or (own or "none",), print_note)
+    own_queues = recorded_queue_set_name(load)
+    loads = loads_by_queue_set(load, queues or (own_queues or "none",), print_note)
     series = [(policy, name) for policy in policies for name in loads]
     baseline = (
-        RunName(store_policy or policies[0], own, *nodes)
-        if store_policy or own
+        RunName(store_policy or policies[0], own_queues, *nodes)
+        if store_policy or own_queues
         else RunName(*series[0], *nodes)
     )
     if baseline.queues not in loads:
-        loads = loads_by_queue_set(load, (own or "none",), print_note) | loads
+        loads = loads_by_queue_set(load, (own_queues or "none",), print_note) | loads
     return loads, baseline, series
 
 
-def _require_chart_folder(chart: Path | None) -> None:
+def _require_chart_folder_exists(chart: Path | None) -> None:
     if chart is not None and not chart.parent.is_dir():
         raise CannotDo(f"--chart {chart}: the folder {chart.parent} does not exist")
 
@@ -337,7 +342,7 @@ def _policy_label(config: "SchedulerConfigured") -> str:
     )
 
 
-def _with_default_nodes(
+def _with_nodes_if_trace_has_none(
     load: "Load", node: dict[str, str] | None, nodes: tuple[int, ...], goal: "WaitGoal | None"
 ) -> "Load":
     from ganger.plan.node_pool import with_generated_nodes
@@ -355,17 +360,17 @@ def _with_default_nodes(
     return with_generated_nodes(load, node, None if goal else max(nodes))
 
 
-def _read_load(
+def _read_load_and_store_config(
     settings: Settings,
     trace: Path | None,
     since: str | None,
     until: str | None,
     with_nodes: "Callable[[Load], Load]",
 ) -> "tuple[Load, SchedulerConfigured | None]":
-    """Return the load and, if it comes from a store, the configuration that scheduled it."""
-    from ganger.cli.source.choose import open_for_reading
+    """Return the jobs and nodes to simulate and, for a store, its scheduler configuration."""
+    from ganger.cli.source.backends import open_for_reading
     from ganger.plan.file_load import read_load_from_file
-    from ganger.plan.recorded_load import config_of_store, read_load_from_store
+    from ganger.plan.recorded_load import read_load_from_store, scheduler_config_of_store
     from ganger.store.errors import StoreMissing
 
     if trace is not None:
@@ -388,7 +393,9 @@ def _read_load(
         )
         if first is not None and last is not None and last < first:
             raise CannotDo("--until must be after --since")
-        return with_nodes(read_load_from_store(cluster, first, last)), config_of_store(cluster.state)
+        return with_nodes(read_load_from_store(cluster, first, last)), scheduler_config_of_store(
+            cluster.state
+        )
 
 
 def _read_live_cluster_load(observed: ObservedCluster, settings: Settings, opened: ExitStack) -> "Load":

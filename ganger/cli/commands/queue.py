@@ -36,7 +36,7 @@ _DROPPABLE_COLUMNS = ("ATTEMPTS", "BACKOFF ENDS", "PRIORITY", "PODS", "NEXT ATTE
 @options.output_option("json", "wide")
 @options.at_option
 @options.server_option
-@options.observed_options("-f")
+@options.cluster_source_options("-f")
 @pass_settings
 def command(
     settings: Settings,
@@ -72,7 +72,7 @@ def command(
         rows = _queue_rows(listing.waiters, parse_rfc3339(listing.time))
         if output == "wide":
             for row, each in zip(rows, listing.waiters, strict=True):
-                row += [_abbreviate_names(each.held_by), _abbreviate_names(each.overtaken_by)]
+                row += [_first_name_and_count(each.held_by), _first_name_and_count(each.overtaken_by)]
             print_table((*HEADERS, *WIDE_HEADERS), rows, align="<<<<<<<<~~~", spare=_DROPPABLE_COLUMNS)
         else:
             print_table(HEADERS, rows, align="<<<<<<<<~", spare=_DROPPABLE_COLUMNS[:4])
@@ -87,7 +87,7 @@ def _read_queue_listing(
         from ganger.cli.source.client import Client
 
         return Client(server, settings.cluster).queue(at=at, wide=wide)
-    from ganger.cli.source.choose import open_for_reading
+    from ganger.cli.source.backends import open_for_reading
     from ganger.why.waiting.queue import queue_listing_of
 
     with open_for_reading(settings) as cluster:
@@ -97,7 +97,7 @@ def _read_queue_listing(
         return queue_listing_of(cluster, cluster.state_at(moment.position), moment.now, wide=wide)
 
 
-def _abbreviate_names(names: tuple[str, ...] | UnsetType) -> str:
+def _first_name_and_count(names: tuple[str, ...] | UnsetType) -> str:
     """The first name, and how many others there are; `-` if there is none, `?` if that was not looked up."""
     if isinstance(names, UnsetType):
         return "?"

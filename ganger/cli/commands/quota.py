@@ -5,7 +5,7 @@ import click
 from ganger.cli import options
 from ganger.cli.console import current_screen, print_json, print_note, print_text, staleness_notes
 from ganger.cli.settings import Settings, pass_settings
-from ganger.cli.source.choose import open_questions
+from ganger.cli.source.backends import open_question_backend
 
 
 @click.command()
@@ -13,7 +13,7 @@ from ganger.cli.source.choose import open_questions
 @options.output_option("json")
 @options.at_option
 @options.server_option
-@options.observed_options("-f")
+@options.cluster_source_options("-f")
 @pass_settings
 def command(
     settings: Settings, queue: str | None, output: str | None, at: str | None, server: str | None
@@ -25,7 +25,7 @@ def command(
 
     With the name of a QUEUE or a cohort, it prints only that part of the tree, with all its jobs.
     """
-    with open_questions(settings, server) as questions:
+    with open_question_backend(settings, server) as questions:
         quota = questions.quota(at=at, queue=queue)
     for sentence in staleness_notes(quota.not_watched):
         print_note(sentence)

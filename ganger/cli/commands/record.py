@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from ganger.cli import options
-from ganger.cli.commands.following import recording_options, run_against_cluster
+from ganger.cli.commands.following import recording_options, run_recorder_until_signal
 from ganger.cli.settings import Settings, pass_settings
 
 if TYPE_CHECKING:
@@ -35,4 +35,4 @@ def command(settings: Settings, /, namespaces: tuple[str, ...], **given: Any) ->
             cluster, client, namespaces=namespaces, keep=keep, declarations=settings.declarations
         )
 
-    run_against_cluster(settings, lambda _: "recording", create_recorder, **given)
+    run_recorder_until_signal(settings, lambda _: "recording", create_recorder, **given)

@@ -35,8 +35,8 @@ def command(settings: Settings, log: Path | None, against_current: bool, output:
     difference is printed.
     """
     from ganger.cli.open_cluster import open_log
-    from ganger.cli.text.replay import result_lines
-    from ganger.replay.replay import ArchivedLog, StoredLog, replay, snapshots_of
+    from ganger.cli.text.replay import replay_result_lines
+    from ganger.replay.replay import ArchivedLog, StoredLog, replay, snapshot_store_of
 
     started = monotonic()
     with progress_bar("replaying") as bar:
@@ -53,7 +53,7 @@ def command(settings: Settings, log: Path | None, against_current: bool, output:
                 result = replay(
                     StoredLog(stored),
                     lambda done: bar(done, last),
-                    snapshots=snapshots_of(stored),
+                    snapshots=snapshot_store_of(stored),
                     against_current=against_current,
                 )
     if is_terminal(sys.stderr):
@@ -64,7 +64,8 @@ def command(settings: Settings, log: Path | None, against_current: bool, output:
     else:
         print(
             "\n".join(
-                wrap_for_stream(escape_to_one_line(line), sys.stdout, hang=4) for line in result_lines(result)
+                wrap_for_stream(escape_to_one_line(line), sys.stdout, hang=4)
+                for line in replay_result_lines(result)
             )
         )
     return 0 if result.same else 1

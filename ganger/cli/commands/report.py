@@ -13,7 +13,7 @@ from ganger.cli.errors import CannotDo
 from ganger.cli.moments import WindowEdgeParam
 from ganger.cli.open_cluster import may_write_caches
 from ganger.cli.settings import Settings, pass_settings
-from ganger.cli.source.choose import open_questions
+from ganger.cli.source.backends import open_question_backend
 from ganger.cli.targets import PeriodQuery
 from ganger.cli.text.report import render_report, report_csv
 from ganger.domain.errors import GangerError
@@ -74,7 +74,7 @@ class _GroupingChoice(click.Choice[str]):
 @click.option("-n", "--namespace", type=options.NamespaceParam(), help="Only this namespace. Default: all.")
 @options.output_option("json", "csv")
 @options.server_option
-@options.observed_options("-f")
+@options.cluster_source_options("-f")
 @pass_settings
 def command(
     settings: Settings,
@@ -93,7 +93,7 @@ def command(
     A GPU is a card: a slice or a fraction counts with its share.
     """
     only = namespace if options.is_option_given("namespace") else None  # not that of the kubeconfig's context
-    with open_questions(
+    with open_question_backend(
         settings, server, writable=server is None and may_write_caches(settings)
     ) as questions:
         report = questions.report(PeriodQuery(since, until), by=by, namespace=only)

@@ -40,13 +40,13 @@ def _run_worker(settings: Settings, ending: Shutdown, *, until_settled: bool, vi
         if due is not None and virtual is not None:
             virtual.advance_to(due)
         elif due is None and until_settled:
-            ending.end()
+            ending.request()
 
     def print_attempts(state: State, events: Sequence[Event]) -> None:
         try:
             _print_attempts(state, events)
         except OSError as error:  # the reader of the output is gone
-            ending.end(error)
+            ending.request(error)
 
     with (
         print_logs_as_notes("ganger.worker"),
@@ -65,7 +65,7 @@ def _run_worker(settings: Settings, ending: Shutdown, *, until_settled: bool, vi
             only=name,
             final=(*FATAL_ERRORS, PluginError),
             on_rest=on_idle,
-            on_end=ending.end,
+            on_end=ending.request,
         )
         ending.working = True
         pool.start(threads=1)
@@ -80,7 +80,6 @@ def _run_worker(settings: Settings, ending: Shutdown, *, until_settled: bool, vi
 
 
 def _print_attempts(state: State, events: Sequence[Event]) -> None:
-    """Print a line for each attempt among `events`."""
     lines = []
     bound = assumed = 0
     for event in reversed(events):  # an attempt comes before its bindings

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from ganger.cli import options
-from ganger.cli.commands.following import recording_options, run_against_cluster
+from ganger.cli.commands.following import recording_options, run_recorder_until_signal
 from ganger.cli.errors import CannotDo
 from ganger.cli.policies import policy_options
 from ganger.cli.settings import Settings, pass_settings
@@ -75,4 +75,4 @@ def command(
             f"scheduling as {name!r} with the policy {(config or cluster.state.config).policy}, and recording"
         )
 
-    run_against_cluster(settings, describe_activity, create_replica, **given)
+    run_recorder_until_signal(settings, describe_activity, create_replica, **given)

@@ -16,7 +16,7 @@ KeywordMatcher = Callable[[str], bool]
 _TOKEN = re.compile(r"\s*([()]|[^\s()]+)")
 
 
-def parse_keywords(text: str) -> KeywordMatcher:
+def parse_keyword_expression(text: str) -> KeywordMatcher:
     """Parse `-k` as pytest does: words that a name contains, joined by and, or, not.
 
     The result tests lower-case names. Raises ValueError for a malformed expression.
@@ -43,7 +43,7 @@ class _Tokens:
         self.next = next(self._tokens, None)
         return taken
 
-    def take_if(self, token: str) -> bool:
+    def skip_if_next_is(self, token: str) -> bool:
         if self.next != token:
             return False
         self.take()
@@ -52,25 +52,25 @@ class _Tokens:
 
 def _parse_or_expression(tokens: _Tokens) -> KeywordMatcher:
     tests = [_parse_and_expression(tokens)]
-    while tokens.take_if("or"):
+    while tokens.skip_if_next_is("or"):
         tests.append(_parse_and_expression(tokens))
     return lambda name: any(test(name) for test in tests)
 
 
 def _parse_and_expression(tokens: _Tokens) -> KeywordMatcher:
     tests = [_parse_operand(tokens)]
-    while tokens.take_if("and"):
+    while tokens.skip_if_next_is("and"):
         tests.append(_parse_operand(tokens))
     return lambda name: all(test(name) for test in tests)
 
 
 def _parse_operand(tokens: _Tokens) -> KeywordMatcher:
-    if tokens.take_if("not"):
+    if tokens.skip_if_next_is("not"):
         test = _parse_operand(tokens)
         return lambda name: not test(name)
-    if tokens.take_if("("):
+    if tokens.skip_if_next_is("("):
         test = _parse_or_expression(tokens)
-        if not tokens.take_if(")"):
+        if not tokens.skip_if_next_is(")"):
             raise ValueError("a parenthesis is not closed")
         return test
     word = tokens.take().lower()
@@ -81,7 +81,7 @@ def _parse_keywords_option(
     context: click.Context, parameter: click.Parameter, text: str | None
 ) -> KeywordMatcher:
     try:
-        return (lambda name: True) if text is None else parse_keywords(text)
+        return (lambda name: True) if text is None else parse_keyword_expression(text)
     except ValueError as error:
         raise click.BadParameter(str(error), context, parameter) from error
 
@@ -109,7 +109,7 @@ def command(paths: tuple[Path, ...], wanted: KeywordMatcher, verbose: bool, juni
         raise CannotDo(f"-k selects none of {len(found)} scenarios" if found else "no scenario found")
     reports = _run_scenarios(scenarios, verbose=verbose)
     if junit is not None:
-        write_junit(junit, reports)
+        write_junit_xml(junit, reports)
     failed = sum(not report.passed for report in reports)
     print(f"{len(reports) - failed} passed, {failed} failed")
     return 1 if failed else 0
@@ -124,7 +124,7 @@ def _run_scenarios(scenarios: Sequence[Scenario], *, verbose: bool) -> list[Scen
         try:
             for number, scenario in enumerate(scenarios, 1):
                 report = run_scenario(store, scenario, f"scenario-{number}")
-                _print_report(report, verbose=verbose)
+                _print_scenario_result(report, verbose=verbose)
                 reports.append(report)
                 bar(number, len(scenarios))
         finally:
@@ -132,7 +132,7 @@ def _run_scenarios(scenarios: Sequence[Scenario], *, verbose: bool) -> list[Scen
     return reports
 
 
-def _print_report(report: ScenarioReport, *, verbose: bool) -> None:
+def _print_scenario_result(report: ScenarioReport, *, verbose: bool) -> None:
     scenario = report.scenario
     if not report.passed:
         faults = "; ".join(" ".join(fault.split()) for fault in report.faults)
@@ -145,8 +145,7 @@ def _searchable_text(scenario: Scenario) -> str:
     return " ".join((str(scenario.path), scenario.name, *scenario.features)).lower()
 
 
-def write_junit(path: Path, reports: Sequence[ScenarioReport]) -> None:
-    """Write `reports` to `path` as one test suite of JUnit, which CI systems show."""
+def write_junit_xml(path: Path, reports: Sequence[ScenarioReport]) -> None:
     from xml.etree import ElementTree
 
     from ganger.cli.atomic_write import write_atomically

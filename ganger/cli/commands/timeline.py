@@ -37,7 +37,7 @@ from ganger.history.timeline import DEFAULT_POINTS, MAX_POINTS, MIN_POINTS, Time
 @click.option("--gpus", is_flag=True, help="Count GPU cards, even if that takes long.")
 @options.output_option("json")
 @options.server_option
-@options.observed_options("-f", files="--filename")
+@options.cluster_source_options("-f", files="--filename")
 @pass_settings
 def command(
     settings: Settings,
@@ -55,10 +55,10 @@ def command(
     There is a chart for GPUs and all other devices, for cpu and for memory. With a gang or a Pod, it begins
     when that was created, and shows its attempts and which jobs had the nodes that it could use.
     """
-    from ganger.cli.text.timeline import BLOCKS, PLAIN, chart_columns_for, render_timeline
+    from ganger.cli.text.timeline import BLOCKS, PLAIN, chart_column_count, render_timeline
 
-    settings, start = _split_files_from_start(settings, since, server)
-    wanted = points or (DEFAULT_POINTS if output == "json" else chart_columns_for(current_screen()))
+    settings, start = _split_files_and_start_time(settings, since, server)
+    wanted = points or (DEFAULT_POINTS if output == "json" else chart_column_count(current_screen()))
     found = _read_timeline(settings, words, namespace, start, until, points=wanted, gpus=gpus, server=server)
     if output == "json":
         print_json(found)
@@ -68,7 +68,7 @@ def command(
         )
 
 
-def _split_files_from_start(
+def _split_files_and_start_time(
     settings: Settings, since: Sequence[str | Path], server: str | None
 ) -> tuple[Settings, str | None]:
     """Return the settings with the files among `--from`, and the start time among them, if any."""
@@ -105,16 +105,16 @@ def _read_timeline(
             about = f"{target.kind.name}/{target.key}"
         return Client(server, settings.cluster).timeline(since, until, points=points, about=about, gpus=gpus)
     from ganger.cli.named_objects import find_object
-    from ganger.cli.source.choose import open_for_reading
+    from ganger.cli.source.backends import open_for_reading
     from ganger.history.timeline import build_timeline
-    from ganger.report.gpu_time_series import timeline_with_gpus
+    from ganger.report.gpu_time_series import add_gpu_counts_to_timeline
 
     with open_for_reading(settings) as cluster:
         first = parse_moment_option(cluster, since, "--since/--from", may_precede=True)
         last = parse_moment_option(cluster, until, "--until/--to")
         only = options.is_option_given("namespace")
         found = find_object(cluster, words, namespace, last and last.position, only=only) if words else None
-        return timeline_with_gpus(
+        return add_gpu_counts_to_timeline(
             cluster, build_timeline(cluster, first, last, points=points, about=found), is_asked=gpus
         )
 

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 
 @click.command()
-@options.observed_options("-f")
+@options.cluster_source_options("-f")
 @options.followed_namespaces_option
 @click.option(
     "--port",
@@ -51,7 +51,7 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
         _require_stored_cluster(settings)
     from ganger.api.listening import listener_url
     from ganger.api.server import bind_port_and_load_auth, serve, serve_saved_cluster
-    from ganger.cli.observing import open_observed
+    from ganger.cli.observing import open_saved_or_running_cluster
     from ganger.cli.recording import run_recorder_thread, serve_until_shutdown
 
     logging.basicConfig(format="%(message)s")  # of the server's log, only warnings
@@ -69,7 +69,7 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
             recorder, once = None, replace(observed, namespace=next(iter(namespaces), None))
             run = partial(
                 serve_saved_cluster,
-                opened.enter_context(open_observed(once, settings.declarations)),
+                opened.enter_context(open_saved_or_running_cluster(once, settings.declarations)),
                 endpoint,
             )
             if not observed.files:
@@ -120,10 +120,10 @@ def _prepare_live_recorder(
     from ganger.domain.workloads.read_scope import summarize_missing_rights
     from ganger.record.recorder import Recorder
     from ganger.sources.api_server.client import ApiClient
-    from ganger.sources.api_server.opening import find_access
+    from ganger.sources.api_server.opening import resolve_cluster_access
     from ganger.sources.api_server.watch_rights import probe_watch_rights
 
-    access = find_access(observed.context, observed.kubeconfig, overrides=observed.overrides)
+    access = resolve_cluster_access(observed.context, observed.kubeconfig, overrides=observed.overrides)
     client = opened.enter_context(closing(ApiClient(access)))
     if (rights := probe_watch_rights(client, namespaces, access.namespace, declarations)) is None:
         return None

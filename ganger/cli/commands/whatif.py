@@ -6,26 +6,28 @@ from click.core import ParameterSource
 from ganger.cli import options
 from ganger.cli.commands.delete import target_in_manifest
 from ganger.cli.console import current_screen, print_json, print_note, print_text, staleness_notes
-from ganger.cli.manifest_files import Manifests, errors_with_location, read_configuration, read_manifests
+from ganger.cli.manifest_files import Manifests, add_location_to_errors, read_configuration, read_manifests
 from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.source.backends import open_question_backend
 from ganger.cli.source.changes import (
     RequestedChanges,
     WhatIfOptions,
     parse_node_changes,
     read_change_manifests,
 )
-from ganger.cli.source.choose import open_questions
 from ganger.cli.targets import NamedObject, parse_named_targets
-from ganger.history.times.moments import parse_span_us
+from ganger.history.times.moments import parse_duration_us
 from ganger.whatif.deleted_jobs import parse_kind_to_delete
-from ganger.whatif.start_gate import without_uncertain_starts, would_all_jobs_start
+from ganger.whatif.overall_result import mark_uncertain_starts_unknown, would_all_jobs_start
 from ganger.whatif.whatif import DEADLINE_S
 
 
-def _validate_span_option(context: click.Context, parameter: click.Parameter, text: str | None) -> str | None:
+def _validate_duration_option(
+    context: click.Context, parameter: click.Parameter, text: str | None
+) -> str | None:
     if text is not None:
         try:
-            parse_span_us(text)
+            parse_duration_us(text)
         except ValueError as error:
             raise click.BadParameter(f"{text!r} {error}", context, parameter) from error
     return text
@@ -71,7 +73,7 @@ def _validate_span_option(context: click.Context, parameter: click.Parameter, te
     "--for",
     "span",
     metavar="SPAN",
-    callback=_validate_span_option,
+    callback=_validate_duration_option,
     help="Simulate this long (15m), not until nothing more happens.",
 )
 @click.option(
@@ -84,7 +86,7 @@ def _validate_span_option(context: click.Context, parameter: click.Parameter, te
 @click.option("--save", metavar="NAME", help="Save the changed copy as a cluster of this name.")
 @options.output_option("json")
 @options.server_option
-@options.observed_options()
+@options.cluster_source_options()
 @pass_settings
 def command(
     settings: Settings,
@@ -135,10 +137,10 @@ def command(
                 "--dry-run=server needs -f, and a running cluster: --context or --kubeconfig"
             )
         changes = changes.with_server_dry_run(settings, files, recursive=recursive)
-    with open_questions(settings, server, writable=save is not None) as questions:
+    with open_question_backend(settings, server, writable=save is not None) as questions:
         result = questions.whatif(WhatIfOptions(changes, at, span, deadline, save, all_waiting))
     if require_start:
-        result = without_uncertain_starts(result)
+        result = mark_uncertain_starts_unknown(result)
     for sentence in staleness_notes(result.not_watched):
         print_note(sentence)
     if output == "json":
@@ -181,6 +183,6 @@ def _targets_to_delete(
     targets = parse_named_targets(words, namespace, parse_kind_to_delete) if words else []
     if files:
         manifests = read_manifests(files, recursive=recursive)
-        with errors_with_location(manifests):
+        with add_location_to_errors(manifests):
             targets += [target_in_manifest(manifest, namespace) for manifest in manifests]
     return targets

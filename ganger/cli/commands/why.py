@@ -7,11 +7,11 @@ from dataclasses import replace
 import click
 
 from ganger.cli import options
-from ganger.cli.console import current_screen, print_data, print_note, print_text, staleness_notes
+from ganger.cli.console import current_screen, print_json_or_yaml, print_note, print_text, staleness_notes
 from ganger.cli.settings import Settings, pass_settings
-from ganger.cli.source.choose import open_questions
+from ganger.cli.source.backends import open_question_backend
 from ganger.cli.source.flags import DurationParam
-from ganger.cli.targets import NameQuery, narrow_source_to_target, split_name
+from ganger.cli.targets import NameQuery, split_name, with_target_kind_and_namespace
 from ganger.why.answer.explanation import LEVELS, Explanation, explanation_at_level
 
 
@@ -22,7 +22,7 @@ def _validate_level_option(context: click.Context, parameter: click.Parameter, l
     return level
 
 
-class _WaitTimeout(DurationParam):
+class _WaitTimeoutParam(DurationParam):
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> float:
         return math.inf if value == "never" else super().convert(value, param, ctx)
 
@@ -59,7 +59,7 @@ class _WhyCommand(click.Command):
 )
 @click.option(
     "--wait",
-    type=_WaitTimeout(),
+    type=_WaitTimeoutParam(),
     metavar="[TIMEOUT]",
     help="With --context or --server: wait until it has started, is stuck, or this time is over, as in "
     "--wait=10m. Prints the answer whenever the cause changes.",
@@ -67,7 +67,7 @@ class _WhyCommand(click.Command):
 @options.output_option("json", "yaml")
 @options.at_option
 @options.server_option
-@options.observed_options("-f")
+@options.cluster_source_options("-f")
 @pass_settings
 def command(
     settings: Settings,
@@ -93,7 +93,7 @@ def command(
     if wait is not None:
         _validate_wait_option(settings, server, has_name=bool(words), at=at)
     if not words:
-        return _print_overview(
+        return _print_unstarted_jobs(
             settings, None if all_namespaces else namespace, at=at, server=server, output=output
         )
     if all_namespaces:
@@ -103,36 +103,34 @@ def command(
     def print_explanation(explanation: Explanation) -> None:
         if output:
             print("---\n" if output == "yaml" and wait is not None else "", end="")
-            print_data(explanation_at_level(explanation, level), output)
+            print_json_or_yaml(explanation_at_level(explanation, level), output)
         else:
             print_text(render_why(explanation, level=level, searched=deadline != 0, screen=current_screen()))
         sys.stdout.flush()
 
     if settings.observed is not None:
-        words, observed = narrow_source_to_target(words, settings.observed)
+        words, observed = with_target_kind_and_namespace(words, settings.observed)
         settings = replace(settings, observed=observed)
     target = NameQuery(words, namespace, options.is_option_given("namespace"))
     if server is not None and split_name(words).kind is None:
-        target = _resolve_name_on_server(target, settings, server, at)
+        target = _complete_job_name_on_server(target, settings, server, at)
     if wait is not None:
-        from ganger.cli.waiting import RepeatedQuestion, wait_for_start
+        from ganger.cli.waiting import WhyPoller, wait_for_start
 
-        return wait_for_start(
-            RepeatedQuestion(settings, server, target, level, deadline), wait, print_explanation
-        )
-    with open_questions(settings, server) as questions:
+        return wait_for_start(WhyPoller(settings, server, target, level, deadline), wait, print_explanation)
+    with open_question_backend(settings, server) as questions:
         explanation, is_job = questions.why(target, at=at, level=level, deadline=deadline if level else 0.0)
     print_explanation(explanation)
     return 0 if (explanation.started if is_job else explanation.placed) else 1
 
 
-def _print_overview(
+def _print_unstarted_jobs(
     settings: Settings, namespace: str | None, *, at: str | None, server: str | None, output: str | None
 ) -> int:
     """Print the jobs that have not started, in `namespace` or in all; return the exit code."""
-    from ganger.cli.text.overview import render_overview
+    from ganger.cli.text.overview import render_unstarted_jobs
 
-    with open_questions(settings, server) as questions:
+    with open_question_backend(settings, server) as questions:
         jobs = questions.overview(namespace, at=at)
     for sentence in staleness_notes(jobs.not_watched):
         print_note(sentence)
@@ -140,17 +138,22 @@ def _print_overview(
     for sentence in () if has_noted_rights else jobs.lacks:
         print_note(sentence)
     if output:
-        print_data(jobs, output)
+        print_json_or_yaml(jobs, output)
     else:
-        print_text(render_overview(jobs, current_screen()))
+        print_text(render_unstarted_jobs(jobs, current_screen()))
     return 1 if jobs.items or not jobs.has_read_pods else 0
 
 
-def _resolve_name_on_server(target: NameQuery, settings: Settings, server: str, at: str | None) -> NameQuery:
+def _complete_job_name_on_server(
+    target: NameQuery, settings: Settings, server: str, at: str | None
+) -> NameQuery:
     """Look the name up among the jobs that have not started: a server needs a kind and a namespace."""
     from ganger.cli.source.job_names import resolve_job_name
 
-    with open_questions(settings, server) as questions, resolve_job_name(questions, target, at) as found:
+    with (
+        open_question_backend(settings, server) as questions,
+        resolve_job_name(questions, target, at) as found,
+    ):
         return found
 
 

@@ -9,7 +9,7 @@ from typing import Final
 
 from ganger.cli.console import collect_notes
 from ganger.cli.settings import Settings
-from ganger.cli.source.choose import Questions, open_questions
+from ganger.cli.source.backends import Questions, open_question_backend
 from ganger.cli.source.local_questions import LocalQuestions
 
 LIST_CACHE_TTL_S: Final = 10
@@ -19,7 +19,7 @@ LIST_CACHE_TTL_S: Final = 10
 class CachedSource:
     """A store, a server, files or a running cluster. `notes` describe what was read of it, and what was not.
 
-    It is opened by `open`, or by the first question. Both raise as `open_questions`.
+    It is opened by `open`, or by the first question. Both raise as `open_question_backend`.
     """
 
     def __init__(
@@ -40,7 +40,7 @@ class CachedSource:
         return self._steady_s() - self._began_s
 
     @contextmanager
-    def open_for_question(self, settings: Settings | None = None) -> Iterator[tuple[Questions, list[str]]]:
+    def locked_backend(self, settings: Settings | None = None) -> Iterator[tuple[Questions, list[str]]]:
         """Yield the backend and the notes for one question, under a lock. New `settings` reopen it."""
         with self._lock:
             is_old = self.is_running and self._steady_s() - self._read_s >= LIST_CACHE_TTL_S
@@ -57,7 +57,7 @@ class CachedSource:
     def open(self) -> Questions:
         began_s = self._steady_s()
         with collect_notes() as notes:
-            self._questions = self._opened.enter_context(open_questions(self.settings, self._server))
+            self._questions = self._opened.enter_context(open_question_backend(self.settings, self._server))
         self.notes, self._began_s, self._read_s = notes, began_s, self._steady_s()
         return self._questions
 

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from msgspec import structs
 
 from ganger.cli.errors import CannotDo
-from ganger.cli.manifest_files import Manifests, PastedText, errors_with_location, read_manifests
+from ganger.cli.manifest_files import Manifests, PastedText, add_location_to_errors, read_manifests
 from ganger.cli.named_objects import require_existing
 from ganger.cli.settings import ObservedCluster, Settings
 from ganger.cli.targets import NamedObject
@@ -26,7 +26,7 @@ from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.deleted_jobs import delete_from_fork
 from ganger.whatif.node_changes import NodeChanges, NodeCopies
 from ganger.whatif.submitted_jobs import NOT_ASKED, DryRun, SubmittedJob
-from ganger.whatif.unknown_kinds import is_applied_unchanged, unknown_job_answers
+from ganger.whatif.unknown_kinds import bypasses_apply_conversion, unjudged_results_of_unknown_jobs
 from ganger.whatif.whatif import DEADLINE_S, strip_version_fields
 from ganger.why.trial.editing import read_only_kind_of_manifest
 from ganger.worker.batch import RequestOutcome
@@ -35,8 +35,6 @@ from ganger.worker.cluster import Cluster
 
 @dataclass(frozen=True)
 class RequestedChanges:
-    """The changes to simulate."""
-
     namespace: str
     config: Manifests | None
     delete: Sequence[NamedObject]
@@ -50,7 +48,7 @@ class RequestedChanges:
         """Add the manifests in `paths` as the API server returns them. Raises CannotDo if it refuses one."""
         from ganger.sources.api_server.client import ApiClient
         from ganger.sources.api_server.dry_run import DryRunAnswer, DryRunSender
-        from ganger.sources.api_server.opening import find_access
+        from ganger.sources.api_server.opening import resolve_cluster_access
 
         answers: list[DryRunAnswer] = []
 
@@ -64,7 +62,7 @@ class RequestedChanges:
             return structs.replace(document, value=answers[-1].manifest)
 
         cluster = settings.observed or ObservedCluster()
-        access = find_access(cluster.context, cluster.kubeconfig, overrides=cluster.overrides)
+        access = resolve_cluster_access(cluster.context, cluster.kubeconfig, overrides=cluster.overrides)
         with closing(ApiClient(access)) as client:
             deleted = [Ref.parse(f"{each.kind.name}/{each.key}") for each in self.delete]
             sender = DryRunSender(client, self.namespace, deleted)
@@ -87,24 +85,24 @@ class RequestedChanges:
         return manifests
 
     def jobs_of_unknown_kinds(self, state: State) -> list[SubmittedJob]:
-        """Return the jobs that `is_needed` leaves out. Raises CannotDo for one without a name."""
+        """Return the jobs to apply whose kind ganger cannot read. Raises CannotDo if one has no name."""
         if self.apply is None:
             return []
-        with errors_with_location(self.apply):
-            unknown_job_answers(self.apply, state)  # `manifests` does not know the place of each
-        return unknown_job_answers(self.manifests, state)
+        with add_location_to_errors(self.apply):
+            unjudged_results_of_unknown_jobs(self.apply, state)  # `manifests` does not know the place of each
+        return unjudged_results_of_unknown_jobs(self.manifests, state)
 
     def apply_to(self, cluster: Cluster) -> list[RequestOutcome]:
         """Make the changes in `cluster`. Raises NotFound, and CannotDo with the place of a refused
         manifest."""
         outcomes: list[RequestOutcome] = []
         if self.config is not None:
-            with errors_with_location(self.config):
+            with add_location_to_errors(self.config):
                 outcomes.append(cluster.configure(self.config[0]))
         require_existing(cluster, (each for each in self.delete if each.kind in KINDS))
         outcomes += delete_from_fork(cluster, [(each.kind, each.key) for each in self.delete])
         if self.apply is not None:
-            with errors_with_location(self.apply):
+            with add_location_to_errors(self.apply):
                 validate_kinds_installed(cluster.state, self.manifests, self.apply.skipped)
                 outcomes += apply_to_fork(cluster, self.manifests, self.dry_run.accepted)
         return outcomes
@@ -120,7 +118,7 @@ def read_change_manifests(
 ) -> Manifests:
     """Read the manifests of a change, preceded by their kinds' declarations, which a store may lack."""
     declarations = settings.declarations or ()
-    also = partial(is_applied_unchanged, readers=readers_with(declarations))
+    also = partial(bypasses_apply_conversion, readers=readers_with(declarations))
     found = read_manifests(
         paths, recursive=recursive, also=also, if_saved_cluster=if_saved_cluster, through=through
     )
@@ -137,7 +135,7 @@ def _is_cluster_wide(manifest: dict[str, Any]) -> bool:
 
 
 class WhatIfOptions(NamedTuple):
-    """`changes`, with the options of `ganger whatif` as the user wrote them."""
+    """The changes to simulate, with the options of `ganger whatif` as the user wrote them."""
 
     changes: RequestedChanges
     at: str | None = None
@@ -155,5 +153,5 @@ def parse_node_changes(
         raise CannotDo("give --add-nodes N and --like NODE together, once for each kind of node")
     like, cordon, drain = ([name.removeprefix("node/") for name in names] for names in (like, cordon, drain))
     changes = NodeChanges(list(map(NodeCopies, numbers, like)), cordon, drain)
-    changes.validate()
+    changes.validate_new_node_count()
     return changes

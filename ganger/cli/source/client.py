@@ -71,7 +71,7 @@ class Client:
         server = server._replace(path=path)
         self.who = f"the server {mask_secrets(server.geturl())}"
         self._transport = Transport(server, proxy=proxy_for(server, None, os.environ), tls=_tls_context)
-        self._token = _token_headers(server)
+        self._token = _authorization_headers(server)
         self.warnings: list[str] = []
 
     def read(self, path: str, kind: type[Body], **query: str | None) -> Body:
@@ -173,15 +173,14 @@ class Client:
         return self.read(f"{_API_PREFIX}/why", UnstartedJobs, namespace=namespace, at=at)
 
     def queue(self, *, at: str | None, wide: bool) -> QueueListing:
-        """The queue, now or as of `at`. Raises FromServer."""
+        """Fetch the scheduling queue, now or as of `at`. Raises FromServer."""
         return self.read(f"{_API_PREFIX}/queue", QueueListing, at=at, wide="true" if wide else None)
 
     def quota(self, *, at: str | None, queue: str | None) -> QuotaListing:
-        """The tree of queues, or the part around `queue`, now or as of `at`. Raises FromServer."""
+        """Fetch the quota queues, or those around `queue`, now or as of `at`. Raises FromServer."""
         return self.read(f"{_API_PREFIX}/quota", QuotaListing, at=at, queue=queue)
 
     def report(self, query: Query) -> Report:
-        """Return the report of GPU-hours and waits. Raises FromServer."""
         return self.request("GET", f"{_API_PREFIX}/report", Report, query)
 
     def diff(self, since: str, until: str | None) -> StateDifference:
@@ -211,11 +210,10 @@ class Client:
             yield stream_body(response)
 
     def last_position(self) -> int:
-        """The position of the newest event. Raises FromServer."""
-        return self.read(f"{_API_PREFIX}/log/head", _Head).position
+        return self.read(f"{_API_PREFIX}/log/head", _LogHeadResponse).position
 
     def whatif(self, question: Mapping[str, Any]) -> WhatIf:
-        """The effects of changes. Raises FromServer, CannotDo."""
+        """Ask the server to simulate changes, and return their effects. Raises FromServer, CannotDo."""
         return self.request("POST", f"{_API_PREFIX}/whatif", WhatIf, {}, question)
 
     def config(self, *, at: str | None = None) -> dict[str, Any]:
@@ -259,7 +257,7 @@ class Client:
         newest_first: bool,
         limit: int | None,
     ) -> StoryPage:
-        """The story of an object, read page by page, up to `limit` items. Raises FromServer."""
+        """Fetch an object's condensed history page by page, up to `limit` items. Raises FromServer."""
         path = f"{_ganger_api_path(kind, namespace, name)}/history"
         order, cursor = ("newest", "before") if newest_first else ("oldest", "after")
         parameters = {**query, "view": "story", "order": order}
@@ -286,7 +284,6 @@ class Client:
         return EVENT_READER.decode_event(stored.type, stored.line)
 
     def take_warnings(self) -> Sequence[str]:
-        """Return and clear the warnings collected since the last call."""
         taken, self.warnings = self.warnings, []
         return taken
 
@@ -305,8 +302,6 @@ def _describe_connection_error(cause: BaseException) -> str:
 
 
 class ObjectListResponse(msgspec.Struct):
-    """A list of objects, as the Kubernetes API returns it."""
-
     items: list[dict[str, Any]]
 
 
@@ -318,8 +313,6 @@ class TableColumn(msgspec.Struct):
 
 
 class TableRow(msgspec.Struct):
-    """The metadata of an object, and its cells."""
-
     object: dict[str, Any]
     cells: list[str]
 
@@ -338,9 +331,7 @@ class _EventItem(msgspec.Struct):
     hash: str
 
 
-class _Head(msgspec.Struct):
-    """The newest event of a log."""
-
+class _LogHeadResponse(msgspec.Struct):
     position: int
 
 
@@ -371,7 +362,6 @@ def kube_api_path(kind: Kind, namespace: str, name: str | None = None, api_versi
 
 
 def _ganger_api_path(kind: Kind | str, namespace: str, name: str) -> str:
-    """The path of an object in ganger's own API."""
     plural, namespaced = (
         (quote(kind, safe=""), True) if isinstance(kind, str) else (kind.plural, kind.namespaced)
     )
@@ -385,7 +375,6 @@ def _parse_warning_headers(headers: Iterable[str]) -> list[str]:
 
 
 def _error_from_response(response: BaseHTTPResponse, content: bytes) -> FromServer:
-    """Build a FromServer error from the Status in the body of an HTTP error."""
     try:
         status = json.loads(content)
         hint = f": set {TOKEN_ENV} to a valid one" if response.status == HTTPStatus.UNAUTHORIZED else ""
@@ -394,7 +383,7 @@ def _error_from_response(response: BaseHTTPResponse, content: bytes) -> FromServ
         return FromServer(response.reason or "", f"the answer was {response.status} {response.reason}")
 
 
-def _token_headers(server: SplitResult) -> list[tuple[str, str]]:
+def _authorization_headers(server: SplitResult) -> list[tuple[str, str]]:
     """The header with the user's token, if there is one. Warns if others could read it. Raises CannotDo."""
     token = os.environ.get(TOKEN_ENV, "").strip()
     if not (token.isascii() and token.isprintable()):

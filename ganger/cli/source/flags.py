@@ -1,4 +1,4 @@
-"""The flags that choose a source, after a command.
+"""The flags after a command that choose which store or cluster it reads.
 
 `--store` and `--cluster` mean the same there as before the command. `kubectl ganger` also takes kubectl's
 flags for who asks which cluster.
@@ -54,7 +54,7 @@ def with_store_options(name: str, command: click.Command) -> click.Command:
 
 
 def skip_store_options(words: Sequence[str]) -> Sequence[str]:
-    """`words` without the `--store` and `--cluster` at their beginning."""
+    """Return `words` without the leading `--store` and `--cluster` options."""
     while words and words[0].partition("=")[0] in (f"--{field}" for field in _OPTIONS):
         words = words[1 if "=" in words[0] else 2 :]
     return words
@@ -65,41 +65,43 @@ def _wrap_with_store_options(
 ) -> Callable[..., object]:
     def apply_store_options(**options: Any) -> object:
         context = click.get_current_context()
-        given = context.meta.setdefault(_STORE_OPTIONS_KEY, {})
+        store_options = context.meta.setdefault(_STORE_OPTIONS_KEY, {})
         for field in fields:
             for value in options.pop(field):
-                _validate_store_option(context, field, value, given)
-                given[field] = value
-        if given:
+                _validate_store_option(context, field, value, store_options)
+                store_options[field] = value
+        if store_options:
             if name not in _WITH_STORE_AND_CONTEXT:
-                _reject_other_source(context, given, options)
+                _reject_source_conflict(context, store_options, options)
             settings: Settings = context.obj
             # As before the command, a store replaces the cluster that `kubectl ganger` asks by default.
             observed = None if settings.overrides == NO_OVERRIDES else settings.observed
-            context.obj = replace(settings, **given, observed=observed)
+            context.obj = replace(settings, **store_options, observed=observed)
         return callback(**options)
 
     return apply_store_options
 
 
-def _validate_store_option(context: click.Context, field: str, value: str, given: Mapping[str, str]) -> None:
+def _validate_store_option(
+    context: click.Context, field: str, value: str, store_options: Mapping[str, str]
+) -> None:
     """Raise a usage error if `value` is empty, or if the command line had another value earlier."""
     if not value:
         raise click.BadParameter("must not be empty", context, param_hint=f"--{field}")
     root = context.find_root()
     is_before_command = root.get_parameter_source(field) is ParameterSource.COMMANDLINE
-    earlier = given.get(field, root.params[field] if is_before_command else value)
+    earlier = store_options.get(field, root.params[field] if is_before_command else value)
     if earlier != value:
         values = f"{mask_secrets(earlier)!r} and {mask_secrets(value)!r}"
         raise click.UsageError(f"--{field} has two values, {values}: give only one", context)
 
 
-def _reject_other_source(
-    context: click.Context, given: Mapping[str, str], options: Mapping[str, Any]
+def _reject_source_conflict(
+    context: click.Context, store_options: Mapping[str, str], options: Mapping[str, Any]
 ) -> None:
-    """Raise a usage error if the command would read another source, and ignore what is `given`."""
+    """Raise a usage error if `--store` or `--cluster` is combined with another source."""
     reads_cluster = any(options.get(each) for each in ("sources", "context", "kubeconfig"))
-    if "store" in given and (reads_cluster or options.get("server") is not None):
+    if "store" in store_options and (reads_cluster or options.get("server") is not None):
         problem = "give only one of --store, --server, --context and -f"
     elif context.obj.overrides != NO_OVERRIDES:
         problem = "kubectl's flags are not for a store; for its clusters, put --cluster before the command"
@@ -125,7 +127,7 @@ class DurationParam(click.ParamType):
         return nanos / 1e9
 
 
-def _store_kubectl_override(context: click.Context, option: click.Parameter, value: Any) -> None:
+def _save_kubectl_flag_value(context: click.Context, option: click.Parameter, value: Any) -> None:
     """Make the command read a running cluster, with `value` overriding the kubeconfig."""
     if value and isinstance(settings := context.obj, Settings):
         overrides = replace(settings.overrides, **{str(option.name): value})
@@ -133,7 +135,7 @@ def _store_kubectl_override(context: click.Context, option: click.Parameter, val
 
 
 def _kubectl_flag(*names: str, **details: Any) -> click.Option:
-    return click.Option(names, callback=_store_kubectl_override, expose_value=False, **details)
+    return click.Option(names, callback=_save_kubectl_flag_value, expose_value=False, **details)
 
 
 _KUBECTL_FLAGS: Final = (
@@ -165,7 +167,6 @@ def with_kubectl_flags(command: click.Command) -> click.Command:
 
 
 def is_plugin_only_option(option: str, command: click.Command) -> bool:
-    """Whether `command` takes `option` after `kubectl ganger`, and not after `ganger`."""
     added = with_kubectl_flags(command).params[len(command.params) :]
     return any(option in flag.opts for flag in added)
 

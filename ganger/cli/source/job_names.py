@@ -7,7 +7,7 @@ from typing import Final
 
 from ganger.cli.console import print_note
 from ganger.cli.errors import CannotDo, FromServer
-from ganger.cli.source.choose import Questions
+from ganger.cli.source.backends import Questions
 from ganger.cli.source.local_questions import LocalQuestions
 from ganger.cli.targets import NameQuery, split_name
 from ganger.domain.errors import NotFound
@@ -32,13 +32,11 @@ def resolve_job_name(questions: Questions, target: NameQuery, at: str | None) ->
 
 
 def waiting_jobs_hint(questions: Questions, name: str, at: str | None) -> Iterator[str]:
-    """A sentence with the jobs that wait in any namespace, if there are some."""
     if waiting := [_full_job_name(job) for job in _list_unstarted_jobs(questions, None, at)]:
         yield f"Jobs that have not started: {format_closest_names(name, waiting)}"
 
 
 def format_closest_names(name: str, names: Sequence[str]) -> str:
-    """A few of `names`, first those that are most like `name`."""
     more = f" and {len(names) - _MAX_SUGGESTIONS} more" if len(names) > _MAX_SUGGESTIONS else ""
     return ", ".join(get_close_matches(name, names, _MAX_SUGGESTIONS, cutoff=0)) + more
 
@@ -53,7 +51,7 @@ def _complete_job_name(questions: Questions, target: NameQuery, at: str | None) 
             if (job.namespace, job.name) == (kind, name)
         ]
         if len(meant) == 1:
-            return _exact_name_with_note(meant[0])
+            return _note_and_query_exact_name(meant[0])
     if isinstance(questions, LocalQuestions) or (kind is not None and (namespace is not None or target.only)):
         return target
     jobs = _list_unstarted_jobs(questions, target.namespace if target.only else None, at)
@@ -65,20 +63,20 @@ def _complete_job_name(questions: Questions, target: NameQuery, at: str | None) 
     if kind is None and not meant:
         meant = [job for job in jobs if name in job.name]
     if len(meant) == 1:
-        return _exact_name_with_note(meant[0])
+        return _note_and_query_exact_name(meant[0])
     if kind is None or meant:
         count = f"{len(meant)} waiting jobs match" if meant else "no waiting job matches"
         raise NotFound(f"{count} {name!r}: give KIND/NAME and the namespace")
     return target
 
 
-def _exact_name_with_note(job: JobCounts) -> NameQuery:
+def _note_and_query_exact_name(job: JobCounts) -> NameQuery:
     print_note(f"{job.name} is {_full_job_name(job)}")
     return NameQuery((_full_job_name(job),), job.namespace, only=True)
 
 
 def _list_unstarted_jobs(questions: Questions, namespace: str | None, at: str | None) -> list[JobCounts]:
-    """Return no jobs if listing them is forbidden: the user can still ask about one job."""
+    """List the unstarted jobs; none if that is forbidden, since one job may still be readable."""
     try:
         return [each.job for each in questions.overview(namespace, at=at).items]
     except FromServer as refusal:

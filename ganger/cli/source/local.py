@@ -14,13 +14,11 @@ from ganger.history.lookup.find import not_found_with_hint
 from ganger.history.times.moments import Moment
 from ganger.tables.printer_columns import CellTable, build_table
 from ganger.tables.status_words import key_of
-from ganger.tables.table_facts import TableFacts, collect_table_facts
+from ganger.tables.table_facts import TableFacts, collect_computed_column_values
 from ganger.worker.cluster import Cluster
 
 
-class LocalObjects:
-    """The objects of `cluster`, now or as of `moment`."""
-
+class LocalObjectReader:
     def __init__(self, cluster: Cluster, moment: Moment | None = None) -> None:
         self._cluster = cluster
         self._state = cluster.state if moment is None else cluster.state_at(moment.position)
@@ -29,7 +27,7 @@ class LocalObjects:
         self._now = cluster.clock.now() if moment is None else moment.now
 
     def one(self, kind: Kind, namespace: str, name: str) -> ApiObject:
-        """The object of this name. Raises NotFound."""
+        """Return the API object. Raises NotFound."""
         if kind is EVENT:
             return self._event_named(namespace, name)
         shown = self._cluster.get_object(kind, kind.key_of(namespace, name), self._state, self._now)
@@ -57,14 +55,14 @@ class LocalObjects:
     def table(
         self, kind: Kind, namespace: str | None, name: str = ""
     ) -> tuple[Sequence[ApiObject], CellTable]:
-        """The object of this name, or else all of a kind as `all` gives them, and their table."""
+        """Return the named object, or all of the kind, and their `kubectl get` table."""
         found = [self.one(kind, namespace or "", name)] if name else self.all(kind, namespace)
-        facts = collect_table_facts(self._state, kind, list(map(key_of, found)), self._now)
+        facts = collect_computed_column_values(self._state, kind, list(map(key_of, found)), self._now)
         return found, build_table(kind.name, found, facts)
 
     def facts(self, kind: Kind, shown: ApiObject) -> TableFacts:
-        """The facts about an object that are not in the object itself."""
-        return collect_table_facts(self._state, kind, [key_of(shown)], self._now)
+        """Return the computed values that tables show for an object, such as a node's usage."""
+        return collect_computed_column_values(self._state, kind, [key_of(shown)], self._now)
 
     def history(self, kind: Kind, namespace: str, name: str) -> Iterator[HistoryEntry]:
         """The history of an object, oldest first."""

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from ganger.cli.moments import parse_moment_option, parse_time_option
-from ganger.cli.named_objects import find_job_or_object, find_object, parse_job_name
+from ganger.cli.named_objects import find_job_or_object, find_object, split_name_if_job_kind
 from ganger.cli.targets import NameQuery, PeriodQuery, split_name
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import find_kind
@@ -55,7 +55,7 @@ class LocalQuestions:
         return unstarted_jobs_overview(self.cluster, parse_moment_option(self.cluster, at), namespace)
 
     def quota(self, *, at: str | None, queue: str | None) -> "QuotaListing":
-        """The tree of queues, or the part around `queue`."""
+        """Return the tree of quota queues, or the part around `queue`."""
         from ganger.why.quota.tree import build_quota_listing, filter_listing
 
         cluster = self.cluster
@@ -66,7 +66,6 @@ class LocalQuestions:
         return filter_listing(found, queue=queue)
 
     def report(self, period: PeriodQuery, *, by: "GroupBy", namespace: str | None) -> "Report":
-        """GPU-hours and waits of the jobs in `namespace`, or of all jobs."""
         from ganger.report.projection import build_projection
         from ganger.report.report import build_report
 
@@ -82,13 +81,13 @@ class LocalQuestions:
 
     def history(self, target: NameQuery, period: PeriodQuery) -> "Iterable[HistoryEntry]":
         """Return the history entries of `target`, oldest first."""
-        return self._log_excerpt(target, period).history_entries()
+        return self._history_excerpt_for(target, period).history_entries()
 
     def events(self, target: NameQuery, period: PeriodQuery, types: Sequence[str] = ()) -> "LogPage":
         """Return the raw log events of `target`; with `types`, only events of those types."""
         from ganger.history.log_pages import log_page_of
 
-        found = self._log_excerpt(target, period).events()
+        found = self._history_excerpt_for(target, period).events()
         return log_page_of(each for each in found if not types or each.type in types)
 
     def story(
@@ -101,22 +100,22 @@ class LocalQuestions:
         limit: int | None,
         before: int | None = None,
     ) -> "StoryPage":
-        """Return the story of `target`: at most `limit` items, of those `before` a position."""
+        """Return the condensed history of `target`: at most `limit` items, `before` a position."""
         from ganger.why.story.story import build_story_page
 
-        excerpt = self._log_excerpt(target, period)
+        excerpt = self._history_excerpt_for(target, period)
         return build_story_page(excerpt, before=before, limit=limit, types=types, newest_first=newest_first)
 
     def whatif(self, asked: "WhatIfOptions") -> "WhatIf":
         """Simulate the changes. Only `asked.save` writes to the store."""
-        from ganger.history.times.moments import parse_span_us
+        from ganger.history.times.moments import parse_duration_us
         from ganger.whatif.whatif import whatif
 
         return whatif(
             self.cluster,
             asked.changes.apply_to,
             at=parse_moment_option(self.cluster, asked.at),
-            span_us=None if asked.span is None else parse_span_us(asked.span),
+            span_us=None if asked.span is None else parse_duration_us(asked.span),
             deadline_s=asked.deadline,
             save=asked.save,
             nodes=asked.changes.nodes,
@@ -125,7 +124,7 @@ class LocalQuestions:
             dry_run=asked.changes.dry_run,
         )
 
-    def _log_excerpt(self, target: NameQuery, period: PeriodQuery) -> "Excerpt":
+    def _history_excerpt_for(self, target: NameQuery, period: PeriodQuery) -> "Excerpt":
         from ganger.history.lookup.find import not_found_with_hint
         from ganger.why.story.excerpt import Excerpt, ExcerptBound
 
@@ -142,7 +141,7 @@ class LocalQuestions:
         return excerpt.require_existing()
 
     def _resolve_history_target(self, target: NameQuery, position: int | None) -> Ref:
-        job = parse_job_name(target.words)
+        job = split_name_if_job_kind(target.words)
         find = (
             find_object if job is None and split_name(target.words).kind is not None else find_job_or_object
         )

@@ -12,8 +12,7 @@ ApiObject = dict[str, Any]
 
 
 class RequestResult(msgspec.Struct, frozen=True):
-    """The change of one object by a request: `created`, `configured`, `unchanged`, `deleted` or
-    `terminating`."""
+    """The result of a request for one object: created, configured, unchanged, deleted or terminating."""
 
     kind: Kind
     name: str

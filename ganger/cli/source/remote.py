@@ -16,7 +16,7 @@ from ganger.domain.kube.times import parse_rfc3339
 from ganger.history.history import HistoryEntry
 from ganger.tables.printer_columns import CellTable, Header
 from ganger.tables.status_words import key_of
-from ganger.tables.table_facts import TableFacts, group_facts, needs_table_facts
+from ganger.tables.table_facts import TableFacts, pod_group_row_values, table_needs_cluster_state
 
 _COMPUTED_CONDITIONS = ("PodScheduled", "PodGroupInitiallyScheduled", "CompositePodGroupInitiallyScheduled")
 """Conditions that ganger writes."""
@@ -24,9 +24,7 @@ _COMPUTED_PDB_FIELDS = ("disruptionsAllowed", "currentHealthy", "desiredHealthy"
 """Fields that ganger computes for a PodDisruptionBudget without a status."""
 
 
-class RemoteObjects:
-    """The objects of a cluster on a server, now or as of `at`."""
-
+class RemoteObjectReader:
     def __init__(self, url: str, cluster: str, at: str | None = None) -> None:
         self._client = Client(url, cluster)
         self._at = at
@@ -36,7 +34,7 @@ class RemoteObjects:
         return self._client.read(kube_api_path(kind, namespace, name), dict, at=self._at)
 
     def named(self, words: tuple[str, ...], namespace: str) -> Sequence[NamedObject]:
-        """The objects that `words` mean, each with its kind. Raises NotFound."""
+        """Parse `words` to objects; each name needs its kind. Raises NotFound."""
         return parse_named_targets(words, namespace)
 
     def all(self, kind: Kind, namespace: str | None) -> list[ApiObject]:
@@ -48,7 +46,7 @@ class RemoteObjects:
     def table(
         self, kind: Kind, namespace: str | None, name: str = ""
     ) -> tuple[Sequence[ApiObject], CellTable]:
-        """The metadata of the object of this name, or else of all as `all` gives them, and their table.
+        """Fetch the metadata of the named object, or of all, and their `kubectl get` table.
 
         Raises FromServer.
         """
@@ -58,13 +56,17 @@ class RemoteObjects:
         return [row.object for row in rows], CellTable(headers, [row.cells for row in rows])
 
     def facts(self, kind: Kind, shown: ApiObject) -> TableFacts:
-        """The facts about an object that are not in the object itself. Raises FromServer."""
+        """Fetch the computed values that tables show for an object, such as a node's usage."""
         metadata = shown["metadata"]
         place, name = metadata.get("namespace", ""), metadata["name"]
-        explanation = self._client.why(kind, place, name, at=self._at, level=int(needs_table_facts(kind)))
+        explanation = self._client.why(
+            kind, place, name, at=self._at, level=int(table_needs_cluster_state(kind))
+        )
         return TableFacts(
             parse_rfc3339(explanation.at.time),
-            groups={key_of(shown): group_facts(explanation.quorum, explanation.verdict, explanation.lane)},
+            groups={
+                key_of(shown): pod_group_row_values(explanation.quorum, explanation.verdict, explanation.lane)
+            },
             used={
                 name: {
                     each.name: (to_milli if each.name == CPU else to_whole_units)(each.used)

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 def download_export(client: Client, period: PeriodQuery, out: BinaryIO) -> LogHead:
-    """Write the file for `period` to `out`, and return its head. Raises as `stream_export_lines`."""
+    """Download the server's log for `period` to `out`, and return the log's head."""
     with stream_export_lines(client, period) as lines, progress_bar("exporting") as bar:
         archive = read_archive(_tee_lines(lines, out))
         head = EMPTY_HEAD if archive.start is None else archive.start.head
@@ -40,7 +40,7 @@ def export_position_range(client: Client, period: PeriodQuery) -> tuple[int, int
 
 @contextmanager
 def stream_export_lines(client: Client, period: PeriodQuery) -> Iterator[Iterator[bytes]]:
-    """The lines of the file for `period`. Raises FromServer and CannotDo, also for a BadArchive."""
+    """Yield the lines of the server's log for `period`. Raises FromServer, or CannotDo if it is cut off."""
     try:
         with client.export(period.since, period.until) as pieces:
             yield read_lines(io.BufferedReader(_ChunkReader(pieces)))
@@ -67,8 +67,6 @@ def _tee_lines(lines: Iterable[bytes], out: BinaryIO) -> Iterator[bytes]:
 
 
 class _ChunkReader(io.RawIOBase):
-    """A readable file over an iterator of byte chunks."""
-
     def __init__(self, pieces: Iterator[bytes]) -> None:
         self._pieces = pieces
         self._piece = io.BytesIO()

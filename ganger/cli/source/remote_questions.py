@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from ganger.cli.errors import CannotDo
-from ganger.cli.named_objects import parse_job_name
+from ganger.cli.named_objects import split_name_if_job_kind
 from ganger.cli.source.client import Client
 from ganger.cli.targets import NameQuery, PeriodQuery, parse_target, split_name
 from ganger.domain.kube.kinds import Kind
@@ -32,7 +32,7 @@ class RemoteQuestions:
         explanation = self._client.why(
             *_kind_namespace_name(target), at=at, level=max(level, 1), deadline=deadline
         )
-        return explanation, parse_job_name(target.words) is not None and explanation.job is not None
+        return explanation, split_name_if_job_kind(target.words) is not None and explanation.job is not None
 
     def report(self, period: PeriodQuery, *, by: GroupBy, namespace: str | None) -> Report:
         return self._client.report({**period._asdict(), "by": by, "namespace": namespace})
@@ -82,7 +82,7 @@ class RemoteQuestions:
 def _kind_namespace_name(target: NameQuery) -> tuple[Kind | str, str, str]:
     if (parts := split_name(target.words)).kind is None:
         raise CannotDo(f"with --server, a name needs its kind, as in job/{parts.name} or pod/{parts.name}")
-    job = parse_job_name(target.words)
+    job = split_name_if_job_kind(target.words)
     if job is None or job.kind is None:
         return parse_target(target.words, target.namespace)
     return job.kind, job.namespace or target.namespace, job.name

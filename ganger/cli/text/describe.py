@@ -12,7 +12,7 @@ from ganger.history.history import HistoryEntry
 from ganger.tables.object_output import format_json_or_yaml
 from ganger.tables.printer_columns import allocatable_of
 from ganger.tables.status_words import (
-    describe_claims,
+    describe_pvcs_and_device_claims,
     first_seen_age,
     format_taints,
     key_of,
@@ -38,24 +38,25 @@ class RelatedItems(NamedTuple):
     entries: Sequence[HistoryEntry]
 
 
-def describe_lines(kind: Kind, shown: ApiObject, facts: TableFacts, related: RelatedItems) -> list[str]:
-    """Format the object `shown` as `kubectl describe` does, with its `facts` and `related` items."""
-    own = _FIELDS_BY_KIND.get(kind.name, _no_fields)(shown, facts)
-    if claims := "\n".join(describe_claims(shown)):
-        own.append(("Claims", claims))
-    lines = _aligned_field_lines([*_metadata_fields(shown, facts), *own])
+def kubectl_describe_lines(
+    kind: Kind, shown: ApiObject, facts: TableFacts, related: RelatedItems
+) -> list[str]:
+    kind_fields = _FIELDS_BY_KIND.get(kind.name, _no_kind_specific_fields)(shown, facts)
+    if claims := "\n".join(describe_pvcs_and_device_claims(shown)):
+        kind_fields.append(("Claims", claims))
+    lines = _aligned_field_lines([*_metadata_label_value_pairs(shown, facts), *kind_fields])
     if kind.name not in _FIELDS_BY_KIND:
         lines += _manifest_yaml_lines(shown)
     if kind.name == "Node":
-        lines += _section_lines("Resources", _node_resource_rows(shown, facts))
+        lines += _titled_table_lines("Resources", _node_resource_rows(shown, facts))
     if kind.name in ("Node", "PodGroup"):
-        lines += _section_lines("Pods", _pod_rows(related.pods, namespaces=kind.name == "Node"))
-    lines += _section_lines("Conditions", _condition_rows(shown, facts))
+        lines += _titled_table_lines("Pods", _pod_rows(related.pods, namespaces=kind.name == "Node"))
+    lines += _titled_table_lines("Conditions", _condition_rows(shown, facts))
     lines += _event_lines(related.events, facts.now)
-    return lines + _section_lines("History", _history_rows(related.entries))
+    return lines + _titled_table_lines("History", _history_rows(related.entries))
 
 
-def _metadata_fields(shown: ApiObject, facts: TableFacts) -> list[LabelledField]:
+def _metadata_label_value_pairs(shown: ApiObject, facts: TableFacts) -> list[LabelledField]:
     metadata = shown["metadata"]
     fields = [("Name", metadata["name"])]
     if metadata.get("namespace"):
@@ -72,7 +73,7 @@ def _metadata_fields(shown: ApiObject, facts: TableFacts) -> list[LabelledField]
     return fields
 
 
-def _pod_fields(pod: ApiObject, facts: TableFacts) -> list[LabelledField]:
+def _pod_label_value_pairs(pod: ApiObject, facts: TableFacts) -> list[LabelledField]:
     spec = pod["spec"]
     gates = [gate["name"] for gate in spec.get("schedulingGates") or ()]
     fields = [
@@ -91,7 +92,7 @@ def _pod_fields(pod: ApiObject, facts: TableFacts) -> list[LabelledField]:
     return [*fields, ("Nominated Node", nominated)] if nominated else fields
 
 
-def _group_fields(group: ApiObject, facts: TableFacts) -> list[LabelledField]:
+def _group_label_value_pairs(group: ApiObject, facts: TableFacts) -> list[LabelledField]:
     spec = group["spec"]
     status = facts.groups[key_of(group)]
     policy, least = policy_and_minimum(group)
@@ -112,20 +113,20 @@ def _group_fields(group: ApiObject, facts: TableFacts) -> list[LabelledField]:
     return [*fields, ("Parent", parent)] if parent else fields
 
 
-def _node_fields(node: ApiObject, facts: TableFacts) -> list[LabelledField]:
+def _node_label_value_pairs(node: ApiObject, facts: TableFacts) -> list[LabelledField]:
     taints = format_taints(node)
     return [("Status", node_status(node)), ("Taints", "\n".join(taints))]
 
 
-def _no_fields(shown: ApiObject, facts: TableFacts) -> list[LabelledField]:
+def _no_kind_specific_fields(shown: ApiObject, facts: TableFacts) -> list[LabelledField]:
     return []
 
 
 _FIELDS_BY_KIND: Mapping[str, Callable[[ApiObject, TableFacts], list[LabelledField]]] = {
-    "Pod": _pod_fields,
-    "PodGroup": _group_fields,
-    "CompositePodGroup": _group_fields,
-    "Node": _node_fields,
+    "Pod": _pod_label_value_pairs,
+    "PodGroup": _group_label_value_pairs,
+    "CompositePodGroup": _group_label_value_pairs,
+    "Node": _node_label_value_pairs,
 }
 
 
@@ -194,7 +195,6 @@ def _condition_rows(shown: ApiObject, facts: TableFacts) -> list[tuple[str, ...]
 
 
 def _event_lines(events: Sequence[ApiObject], now: int) -> list[str]:
-    """The Events, as `kubectl describe` prints them."""
     if not events:
         return [f"Events:{_INDENT}<none>"]
     rows = [
@@ -237,8 +237,7 @@ def _aligned_field_lines(facts: Sequence[LabelledField]) -> list[str]:
     return lines
 
 
-def _section_lines(title: str, rows: Sequence[tuple[str, ...]]) -> list[str]:
-    """A title and a table; the first of `rows` is its header."""
+def _titled_table_lines(title: str, rows: Sequence[tuple[str, ...]]) -> list[str]:
     if len(rows) == 1:
         return [f"{title}:{_INDENT}<none>"]
     header, *rest = rows
@@ -247,7 +246,6 @@ def _section_lines(title: str, rows: Sequence[tuple[str, ...]]) -> list[str]:
 
 
 def _format_requests(spec: Mapping[str, Any], *, separator: str = ", ") -> str:
-    """Format as `cpu 8, memory 64Gi, nvidia.com/gpu 1`."""
     requests = effective_requests(spec)
     return separator.join(f"{name} {to_quantity(name, value)}" for name, value in requests.items())
 

@@ -28,10 +28,10 @@ _DEFAULT_VALUES = {("phase", "Pending"), ("priority", "0")}
 def render_difference(found: StateDifference, *, wide: bool = False, screen: Screen = PIPE) -> Text:
     """Format a difference as text; with `wide` each object has its own line."""
     page = TextLines(screen)
-    page.add_line(_title_text(found), hang=4)
+    page.add_line(_difference_title(found), hang=4)
     if found.objects:
         _add_heading(page, "Objects")
-        rows = [_object_row(each) for each in _group_similar_changes(found.objects, wide=wide)]
+        rows = [_object_change_row(each) for each in _group_similar_changes(found.objects, wide=wide)]
         add_table(page, (), rows, align="<~~")
     if found.lanes:
         _add_heading(page, "Queue")
@@ -49,17 +49,17 @@ def _add_heading(page: TextLines, title: str) -> None:
     page.add_line((title, LABEL))
 
 
-def _title_text(found: StateDifference) -> str:
-    between = parse_rfc3339(found.until.time) - parse_rfc3339(found.since.time)
+def _difference_title(difference: StateDifference) -> str:
+    between = parse_rfc3339(difference.until.time) - parse_rfc3339(difference.since.time)
     way = "later" if between >= 0 else "earlier"
     apart = (
         ""
-        if 0 in (found.since.position, found.until.position)
+        if 0 in (difference.since.position, difference.until.position)
         else f", {format_duration(abs(between))} {way}"
     )
     return (
-        f"From {_format_moment(found.since)} to {_format_moment(found.until)}{apart}: "
-        f"{_change_counts_text(found)}"
+        f"From {_format_moment(difference.since)} to {_format_moment(difference.until)}{apart}: "
+        f"{_change_counts_text(difference)}"
     )
 
 
@@ -69,18 +69,18 @@ def _format_moment(moment: LogMoment) -> str:
     return f"position {moment.position} ({truncate_to_seconds(moment.time)})"
 
 
-def _change_counts_text(found: StateDifference) -> str:
-    counts = Counter(each.change for each in found.objects)
+def _change_counts_text(difference: StateDifference) -> str:
+    counts = Counter(each.change for each in difference.objects)
     parts = [f"{counts[change]} {change}" for change in _CHANGE_SIGNS if counts[change]]
-    if found.lanes:
-        parts.append(count_noun(len(found.lanes), "queue change"))
-    if found.configuration:
+    if difference.lanes:
+        parts.append(count_noun(len(difference.lanes), "queue change"))
+    if difference.configuration:
         parts.append("configuration changed")
     return ", ".join(parts) or "no difference"
 
 
 def _group_similar_changes(changes: Iterable[ObjectChange], *, wide: bool) -> list[list[ObjectChange]]:
-    """The changes, with those of Pods of one group together if they differ at most in the node."""
+    """Group the changes of one PodGroup's Pods that differ at most in the node."""
     grouped: dict[object, list[ObjectChange]] = {}
     for each in changes:
         alike = tuple(field for field in each.fields if field.field not in ("node", _MANIFEST))
@@ -89,13 +89,13 @@ def _group_similar_changes(changes: Iterable[ObjectChange], *, wide: bool) -> li
     return list(grouped.values())
 
 
-def _object_row(changes: Sequence[ObjectChange]) -> list[Cell]:
+def _object_change_row(changes: Sequence[ObjectChange]) -> list[Cell]:
     first = changes[0]
     name = first.object if len(changes) == 1 else f"{first.object} and {len(changes) - 1} more"
-    return [_CHANGE_SIGNS[first.change], name, "; ".join(_describe_changes(changes))]
+    return [_CHANGE_SIGNS[first.change], name, "; ".join(_describe_similar_changes(changes))]
 
 
-def _describe_changes(changes: Sequence[ObjectChange]) -> Iterable[str]:
+def _describe_similar_changes(changes: Sequence[ObjectChange]) -> Iterable[str]:
     first = changes[0]
     moves = [field for each in changes for field in each.fields if field.field == "node"]
     if moves:
@@ -120,7 +120,7 @@ def _describe_node_moves(moves: Sequence[FieldChange], change: str) -> str:
 
 
 def _describe_field_change(field: FieldChange, change: str) -> str | None:
-    """The change of one field; None if it is not printed."""
+    """Describe the change of one field; None for a default or label of a created or deleted object."""
     if change not in ("created", "deleted"):
         return f"{field.field} {_before_after_text(field)}"
     value = field.after if field.before is None else field.before
@@ -141,8 +141,14 @@ def _queue_change_row(change: QueueChange) -> list[Cell]:
         attempts = str(change.attempts_before)
     elif change.before is not None and change.attempts_before != change.attempts_after:
         attempts = f"{change.attempts_before} → {change.attempts_after}"
-    return [change.entity, _lane_cell(change.before), "→", _lane_cell(change.after), f"attempts {attempts}"]
+    return [
+        change.entity,
+        _queue_name_cell(change.before),
+        "→",
+        _queue_name_cell(change.after),
+        f"attempts {attempts}",
+    ]
 
 
-def _lane_cell(lane: str | None) -> Cell:
+def _queue_name_cell(lane: str | None) -> Cell:
     return ("not queued", "dim") if lane is None else (lane, STATUS_COLOURS.get(lane, ""))

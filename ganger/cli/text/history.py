@@ -6,23 +6,23 @@ from rich.text import Text
 
 from ganger.cli.console import PIPE, STATUS_COLOURS, Screen
 from ganger.cli.text.lines import FAINT, Cell, TextLines
-from ganger.cli.text.tables import add_listing
+from ganger.cli.text.tables import add_listing_table
 from ganger.domain.kube.times import truncate_to_seconds
 from ganger.history.history import HistoryEntry
 from ganger.why.story.items import StoryPage
 
 
 def render_history(entries: Iterable[HistoryEntry], *, wide: bool = False, screen: Screen = PIPE) -> Text:
-    """`entries` as text; `wide` adds microseconds, actor and cause."""
+    """Format history entries as a table; `wide` adds microseconds, actor and cause."""
     headers = ["POSITION", "TIME", "EVENT", *(["ACTOR", "CAUSE"] if wide else []), "WHAT HAPPENED"]
     rows = [_entry_row(entry, wide=wide) for entry in entries]
     page = TextLines(screen)
-    add_listing(page, headers, rows, align="><<<>~" if wide else "><<~")
+    add_listing_table(page, headers, rows, align="><<<>~" if wide else "><<~")
     return page.text()
 
 
 def render_story(story: StoryPage, *, wide: bool = False, screen: Screen = PIPE) -> Text:
-    """`story` as text, each item with its cause unless an earlier one had that; `wide` adds all details."""
+    """Format a condensed history as a table, without repeated causes; `wide` adds all details."""
     rows: list[list[Cell]] = []
     printed: set[str] = set()
     uid, has_lives = None, len({item.uid for item in story.items} - {None}) > 1
@@ -44,7 +44,7 @@ def render_story(story: StoryPage, *, wide: bool = False, screen: Screen = PIPE)
     page = TextLines(screen)
     if story.summary:
         page.add_line(f"It {story.summary}.")
-    add_listing(page, ("POSITION", "TIME", "EVENTS", "WHAT HAPPENED"), rows, align="><>~")
+    add_listing_table(page, ("POSITION", "TIME", "EVENTS", "WHAT HAPPENED"), rows, align="><>~")
     return page.text()
 
 
@@ -58,6 +58,5 @@ def _entry_row(entry: HistoryEntry, *, wide: bool) -> list[Cell]:
 
 
 def _coloured_summary_cell(summary: str) -> Cell:
-    """A summary in the colour of its verdict."""
     named = (style for word, style in STATUS_COLOURS.items() if f": {word}" in summary)
     return summary, next(named, "")

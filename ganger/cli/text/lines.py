@@ -52,9 +52,9 @@ class TextLines:
         """Add `parts`, wrapped. Further lines have the indentation of the first, with `hang` more spaces."""
         text = Text.assemble(*parts)
         indent = len(text) - len(text.plain.lstrip(" "))
-        self.add_beside(Text(" " * indent), text[indent:], hang=hang)
+        self.add_with_prefix(Text(" " * indent), text[indent:], hang=hang)
 
-    def add_beside(self, lead: Text, text: Text, *, hang: int = 0, wraps: bool = True) -> None:
+    def add_with_prefix(self, lead: Text, text: Text, *, hang: int = 0, wraps: bool = True) -> None:
         """Add `lead`, and `text` to its right. What follows a line break in `text` is marked."""
         start, margin = lead, " " * lead.cell_len
         for number, part in enumerate(text.split() if "\n" in text.plain else [text]):
@@ -65,7 +65,6 @@ class TextLines:
                 start = start if number else Text(margin + " " * hang)
 
     def add_raw_line(self, line: Text) -> None:
-        """Add a line that is laid out already."""
         line.pad_left(self._indent)
         line.rstrip()
         self.lines.append(line)
@@ -75,20 +74,18 @@ class TextLines:
         if self.lines and self.lines[-1].plain:
             self.lines.append(Text())
 
-    def add_fact(self, label: str, *parts: Cell) -> None:
-        """Add a label and `parts`; nothing if they are empty."""
+    def add_field_if_set(self, label: str, *parts: Cell) -> None:
         if any(map(cell_text, parts)):
             self.add_labelled(label, *parts)
 
-    def add_passage(self, label: str, lines: Iterable[Cell]) -> None:
-        """Add `lines`, the first with a label."""
+    def add_labelled_lines(self, label: str, lines: Iterable[Cell]) -> None:
         for number, line in enumerate(lines):
             self.add_labelled("" if number else label, line)
 
     def add_labelled(self, label: str, *parts: Cell) -> None:
         """Add a label and `parts`, which are wrapped unless they are a `UnbrokenLine`."""
         wraps = not any(isinstance(part, UnbrokenLine) for part in parts)
-        self.add_beside(_format_label(label), Text.assemble(*parts), wraps=wraps)
+        self.add_with_prefix(_format_label(label), Text.assemble(*parts), wraps=wraps)
 
     def add_quote(self, label: str, lead: str, message: str, most: int | None = None) -> None:
         """Add the `message` of another program after `lead`, in `most` lines. A pipe gets one line."""
@@ -96,16 +93,14 @@ class TextLines:
         if most is not None and not self.screen.is_pipe:
             text.plain = "\n".join(wrap_lines(text.plain, self.fact_width, most))
             for number, line in enumerate(text.split()):
-                self.add_beside(_format_label("" if number else label), line, wraps=False)
+                self.add_with_prefix(_format_label("" if number else label), line, wraps=False)
         else:
-            self.add_beside(_format_label(label), text, wraps=not self.screen.is_pipe)
+            self.add_with_prefix(_format_label(label), text, wraps=not self.screen.is_pipe)
 
     def extend(self, other: "TextLines") -> None:
-        """Add the lines of another page."""
         self.lines += other.lines
 
     def text(self) -> Text:
-        """All lines as one text."""
         return Text("\n").join(self.lines)
 
 
@@ -114,7 +109,7 @@ def _format_label(label: str) -> Text:
 
 
 def join_truncated(names: Iterable[str], *, most: int = 4, what: str = "") -> str:
-    """`names`, separated by commas. Of many, the first `most` and how many more there are (of `what`)."""
+    """Join `names` with commas; of a long list, only the first `most` and "and N more `what`"."""
     every = tuple(names)
     if len(every) <= most + 1:
         return ", ".join(every)
@@ -143,5 +138,4 @@ def truncate_line(text: str, width: int) -> str:
 
 
 def cell_text(cell: Cell) -> str:
-    """Return the text of a cell without its style."""
     return cell if isinstance(cell, str) else cell[0]

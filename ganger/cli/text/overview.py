@@ -6,7 +6,7 @@ from rich.text import Text
 
 from ganger.cli.console import COLUMN_GAP, PIPE, Screen
 from ganger.cli.text.lines import TextLines, truncate_line
-from ganger.cli.text.tables import add_listing
+from ganger.cli.text.tables import add_listing_table
 from ganger.domain.findings.finding import Outlook
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import parse_rfc3339
@@ -18,7 +18,7 @@ _LINES_OF_CAUSE: Final = 3
 """A screen shows about so many lines of a cause. A pipe gets one."""
 
 
-def render_overview(jobs: UnstartedJobs, screen: Screen = PIPE) -> Text:
+def render_unstarted_jobs(jobs: UnstartedJobs, screen: Screen = PIPE) -> Text:
     page, count = TextLines(screen), len(jobs.items)
     where = "" if jobs.namespace is None else f" in namespace {jobs.namespace}"
     if count:
@@ -43,7 +43,7 @@ def render_overview(jobs: UnstartedJobs, screen: Screen = PIPE) -> Text:
             is_quote = cause.said is not None and words.startswith(f"{cause.said.by} says: ")
             row.append(words if is_quote and screen.is_pipe else truncate_line(words, cause_width))
         page.add_blank_line()
-        add_listing(page, (*heads, "CAUSE"), rows, align="<>><<~")
+        add_listing_table(page, (*heads, "CAUSE"), rows, align="<>><<~")
     if jobs.guessed_shares_note:
         page.add_blank_line()
         page.add_line(jobs.guessed_shares_note)

@@ -9,7 +9,7 @@ from rich.text import Text
 
 from ganger.cli.console import PIPE, Screen
 from ganger.cli.text.lines import TextLines
-from ganger.cli.text.tables import add_listing, style_rows
+from ganger.cli.text.tables import add_listing_table, style_rows
 from ganger.domain.kube.ages import format_seconds
 from ganger.domain.kube.times import SECOND, format_go_duration
 from ganger.domain.kube.wording import by_count, count_noun
@@ -41,13 +41,13 @@ def render_plan(
     last_sentence: str | None = None,
     screen: Screen = PIPE,
 ) -> Text:
-    """Format a plan, comparing runs with `baseline`. If that `is_as_it_was`, show the model's error.
+    """Format a plan as a table and sentences. `is_as_it_was`: `baseline` has the recorded setup.
 
     Of a search, only the neighbours of its answer are shown, and the numbers of nodes that were `asked` for.
     """
     if not plan.runs:
         return Text("No run has ended.")
-    jobs, plan = plan.runs[0].jobs, plan.with_counted_job_figures()
+    jobs, plan = plan.runs[0].jobs, plan.with_only_goal_job_waits()
     first = next((run for run in plan.runs if run_name_of(run) == baseline), None)
     same = first if is_as_it_was else None
     nodes_needed = {(each.policy, each.queues): each.searched_node_count for each in plan.enough}
@@ -72,7 +72,7 @@ def render_plan(
         lines += _baseline_comparison_lines(first, runs, by or "queue")
     if any(each.searched_node_count is None and each.queues for each in plan.enough):
         lines.append("More nodes give a queue no more quota. Try other quotas with --queues.")
-    lines += _pod_wait_warning(runs, goal)
+    lines += _pods_without_node_warning(runs, goal)
     lines += _withdrawn_jobs_note(runs, goal)
     if plan.recorded is not None and same is not None:
         lines.append(_describe_model_error(plan.recorded, same, by))
@@ -95,21 +95,21 @@ def render_plan(
 
 
 def _caveat_sentences(answers: Sequence[GoalVerdict], *, has_queues: bool) -> Iterator[str]:
-    """Yield the doubts and notes of the answers. One that only some answers have names their setups."""
+    """Yield the caveats of the verdicts on the goal, with the policy if not all verdicts have one."""
     whose: dict[str, list[GoalVerdict]] = {}
     for each in answers:
         for sentence in (*(doubt.message for doubt in each.doubts), *each.notes):
             whose.setdefault(sentence, []).append(each)
     for sentence, some in whose.items():
-        under = ", ".join(_setup_text(each, has_queues=has_queues) for each in some)
+        under = ", ".join(_policy_and_queues_text(each, has_queues=has_queues) for each in some)
         yield sentence if len(some) == len(answers) else f"Under {under}: {sentence}"
 
 
-def _setup_text(one: RunFigures | GoalVerdict, *, has_queues: bool) -> str:
+def _policy_and_queues_text(one: RunFigures | GoalVerdict, *, has_queues: bool) -> str:
     return f"{one.policy} and {_describe_queue_set(one.queues)}" if has_queues else one.policy
 
 
-def _pod_wait_warning(runs: Sequence[RunFigures], goal: WaitGoal | None) -> Iterator[str]:
+def _pods_without_node_warning(runs: Sequence[RunFigures], goal: WaitGoal | None) -> Iterator[str]:
     """Yield a sentence on Pods of started jobs that lack a node, for the last run that has some."""
     longest = goal.seconds if goal is not None and goal.figure == "max" else inf
     found = [run for run in runs if run.pod_waits.stranded or run.pod_waits.max > longest]
@@ -159,7 +159,7 @@ def _add_runs_table(
     rows: list[dict[str, object]] = []
     if was is not None:
         own = {} if same is None else {"QUEUES": same.queues or "none", "NODES": format_node_count(same)}
-        rows += _run_rows(was, {"POLICY": "as it was", **own}, by)
+        rows += _total_and_group_rows(was, {"POLICY": "as it was", **own}, by)
     for run in runs:
         cells = {
             "POLICY": run.policy,
@@ -169,21 +169,21 @@ def _add_runs_table(
             "PREEMPTIONS": run.preemptions,
             "GOAL": None if goal is None else met if goal.is_met_by(run) else _goal_missed_text(goal, run),
         }
-        rows += _run_rows(run, cells, by)
+        rows += _total_and_group_rows(run, cells, by)
     headers = [name for name, is_shown in columns.items() if is_shown]
     blank = ["-" if "POLICY" in row else " " for row in rows]
     cells_of_rows = ([str(row.get(name, blank[n])) for name in headers] for n, row in enumerate(rows))
     spare = [
         each for each in _DROPPABLE_COLUMNS if goal is None or each != _HEADER_OF_FIGURE.get(goal.figure)
     ]
-    add_listing(page, headers, style_rows(cells_of_rows), spare=spare)
+    add_listing_table(page, headers, style_rows(cells_of_rows), spare=spare)
 
 
 def _goal_missed_text(goal: WaitGoal, run: RunFigures) -> str:
     return "missed elsewhere" if isinstance(run, GoalRun) and goal.is_met_by(run.counted) else "missed"
 
 
-def _run_rows(
+def _total_and_group_rows(
     whole: RunFigures | RecordedWaits, cells: dict[str, object], by: str | None
 ) -> Iterator[dict[str, object]]:
     yield {**cells, **_wait_cells(whole), str(by).upper(): "(all)"}
@@ -206,7 +206,7 @@ def _wait_cells(of: RunFigures | RecordedWaits | GroupWaits) -> dict[str, object
 
 
 def _summary_sentence(plan: CapacityPlan, goal: WaitGoal | None, by: str | None, *, has_queues: bool) -> str:
-    under = partial(_setup_text, has_queues=has_queues)
+    under = partial(_policy_and_queues_text, has_queues=has_queues)
     if not plan.complete:
         return "The plan was interrupted. These are the runs that had ended."
     if goal is not None:
@@ -261,18 +261,20 @@ def _describe_model_error(recorded: RecordedWaits, run: RunFigures, by: str | No
 
 
 def _baseline_comparison_lines(baseline: RunFigures, runs: Sequence[RunFigures], by: str) -> Iterator[str]:
-    """A line for each of the other `runs`. Which jobs start counts before how long they wait."""
+    """Yield a line for each other run: which groups gain or lose compared with `baseline`."""
     if not (others := [run for run in runs if run is not baseline]):
         return
     yield f"The mean wait by {by}, compared with {' and '.join(_differing_settings(baseline, others))}:"
     for run in others:
-        changes = [_compare_group_waits(*pair, by) for pair in zip(baseline.groups, run.groups, strict=True)]
+        changes = [
+            _wait_change_rank_and_text(*pair, by) for pair in zip(baseline.groups, run.groups, strict=True)
+        ]
         gain = [text for worse, text in sorted(changes) if worse < (0, 0)]
         lose = [text for worse, text in sorted(changes, reverse=True) if worse > (0, 0)]
-        comparison = f"{_groups_clause(gain, 'gain', by)}; {_groups_clause(lose, 'lose', by)}"
+        comparison = f"{_gain_or_lose_clause(gain, 'gain', by)}; {_gain_or_lose_clause(lose, 'lose', by)}"
         if not (gain or lose):
             comparison = f"every {by} waits about as long as before"
-        if (more := _count_jobs_without_nodes(run) - _count_jobs_without_nodes(baseline)) > 0:
+        if (more := _count_unstarted_or_stranded(run) - _count_unstarted_or_stranded(baseline)) > 0:
             comparison += f". That is no improvement: {count_noun(more, 'more job')} cannot run"
         yield f"  With {' and '.join(_differing_settings(run, [baseline]))}, {comparison}."
 
@@ -282,7 +284,7 @@ def _describe_queue_set(name: str | None) -> str:
 
 
 def format_node_count(run: RunFigures, noun: str | None = None) -> str:
-    """`3`, or `up to 3` if they came and went."""
+    """Format a run's node count as `3`, or as `up to 3` if nodes came and went."""
     count = str(run.nodes) if noun is None else count_noun(run.nodes, noun)
     return f"up to {count}" if run.nodes_as_recorded else count
 
@@ -296,7 +298,7 @@ def _differing_settings(run: RunFigures, others: Sequence[RunFigures]) -> list[s
     ]
 
 
-def _compare_group_waits(old: GroupWaits, new: GroupWaits, by: str) -> tuple[tuple[int, float], str]:
+def _wait_change_rank_and_text(old: GroupWaits, new: GroupWaits, by: str) -> tuple[tuple[int, float], str]:
     """Return a sort key for how much worse off the group is, and a description of the change."""
     name = f"size {new.name}" if by == "size" else new.name
     if more := new.never_started - old.never_started:
@@ -308,12 +310,12 @@ def _compare_group_waits(old: GroupWaits, new: GroupWaits, by: str) -> tuple[tup
     return (0, 0 if is_same else now - was), f"{name} ({before} to {after})"
 
 
-def _groups_clause(groups: list[str], verb: str, by: str) -> str:
+def _gain_or_lose_clause(groups: list[str], verb: str, by: str) -> str:
     if len(groups) > _MAX_GROUPS_SHOWN:
         groups = [*groups[:_MAX_GROUPS_SHOWN], f"{len(groups) - _MAX_GROUPS_SHOWN} more"]
     *first, last = groups or [f"no {by}"]
     return f"{', '.join(first)} and {last} {verb}" if first else f"{last} {verb}s"
 
 
-def _count_jobs_without_nodes(run: RunFigures) -> int:
+def _count_unstarted_or_stranded(run: RunFigures) -> int:
     return run.never_started + run.pod_waits.stranded

@@ -7,7 +7,7 @@ from rich.text import Text
 
 from ganger.cli.console import PIPE, Screen
 from ganger.cli.text.lines import TextLines
-from ganger.cli.text.tables import add_listing, style_rows
+from ganger.cli.text.tables import add_listing_table, style_rows
 from ganger.domain.describing.figures import format_subject
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.why.answer.detail_lines import HIDDEN_JOB
@@ -38,7 +38,7 @@ def render_quota(listing: QuotaListing, *, all_jobs: bool, screen: Screen = PIPE
     ]
     width = len(_QUOTA_COLUMNS) + any(each.fair_share for queue in listing.queues for each in queue.figures)
     page = TextLines(screen)
-    add_listing(
+    add_listing_table(
         page,
         (*_QUOTA_COLUMNS, _FAIR_SHARE_COLUMN)[:width],
         style_rows(row[:width] for row in rows),
@@ -53,7 +53,7 @@ def render_quota(listing: QuotaListing, *, all_jobs: bool, screen: Screen = PIPE
     ]
     if jobs:
         page.add_blank_line()
-        add_listing(page, _JOB_COLUMNS, style_rows(jobs), align="<<<<~", spare=("SINCE",))
+        add_listing_table(page, _JOB_COLUMNS, style_rows(jobs), align="<<<<~", spare=("SINCE",))
     if notes := [f"{queue.kind} {queue.name}: {each}" for queue in listing.queues for each in queue.notes]:
         page.add_blank_line()
         for note in notes:

@@ -11,8 +11,7 @@ _MAX_FIELDS = 20
 _MAX_VALUE_WIDTH = 60
 
 
-def result_lines(result: ReplayResult) -> list[str]:
-    """The result of a replay, with both sides of the first difference if there is one."""
+def replay_result_lines(result: ReplayResult) -> list[str]:
     begin = f", from position {result.begins_after + 1} on" if result.begins_after else ""
     events, attempts = count_noun(result.events, "event"), count_noun(result.attempts, "attempt")
     lines = [f"{events} replayed{begin}, {attempts} decided again"]
@@ -38,14 +37,14 @@ def result_lines(result: ReplayResult) -> list[str]:
 
 
 def _divergence_lines(divergence: Divergence) -> list[str]:
-    """Format the fields that differ, with both values."""
+    """Format the first decision that differs from the log, with both values of each field."""
     entity = "" if divergence.entity is None else f" of {divergence.entity}"
     where = f"position {divergence.position}, in the attempt at position {divergence.attempt}{entity}"
     if divergence.overtaken is not None:
         return [
             f"diverged at {where}: it conflicts with the event at position {divergence.overtaken}",
-            *_earlier_rules_lines(divergence),
-            *_see_more_lines(divergence),
+            *_older_scheduler_version_lines(divergence),
+            *_inspection_hint_lines(divergence),
         ]
     differences = divergence.differences
     rows = [
@@ -58,16 +57,16 @@ def _divergence_lines(divergence: Divergence) -> list[str]:
     ]
     if len(differences) > _MAX_FIELDS:
         lines.append(f"  and {len(differences) - _MAX_FIELDS} more fields")
-    lines += _earlier_rules_lines(divergence)
+    lines += _older_scheduler_version_lines(divergence)
     if divergence.claims_unknown and divergence.earlier_rules:
         lines += [
             "Pending Pods have volumes or devices here, but the log has no objects of those kinds.",
             "Earlier builds of ganger ignored them. If one wrote this log, the difference is expected.",
         ]
-    return lines + _see_more_lines(divergence)
+    return lines + _inspection_hint_lines(divergence)
 
 
-def _earlier_rules_lines(divergence: Divergence) -> list[str]:
+def _older_scheduler_version_lines(divergence: Divergence) -> list[str]:
     if not divergence.earlier_rules:
         return []
     return [
@@ -76,7 +75,7 @@ def _earlier_rules_lines(divergence: Divergence) -> list[str]:
     ]
 
 
-def _see_more_lines(divergence: Divergence) -> list[str]:
+def _inspection_hint_lines(divergence: Divergence) -> list[str]:
     return (
         []
         if divergence.entity is None

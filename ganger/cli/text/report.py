@@ -11,7 +11,7 @@ from rich.text import Text
 
 from ganger.cli.console import PIPE, Screen, escape_to_one_line
 from ganger.cli.text.lines import TextLines
-from ganger.cli.text.tables import add_listing, style_rows
+from ganger.cli.text.tables import add_listing_table, style_rows
 from ganger.domain.kube.ages import format_seconds
 from ganger.domain.kube.wording import format_gpus
 from ganger.report.summary import format_hours, format_percent, summary_sentences
@@ -43,14 +43,14 @@ _GROUP_DROP_ORDER: Final = (
 _JOB_DROP_ORDER: Final = (*_PHASE_COLUMNS[::-1], "PREEMPTIONS", "CREATED", "QUEUE", "GPUS", "STATE")
 
 _FORMULA_PREFIXES: Final = ("=", "+", "-", "@", "\t", "\r", "\n")
-"""A spreadsheet takes a cell that begins so for a formula (OWASP, CSV Injection)."""
+"""First characters that make a spreadsheet run a cell as a formula (OWASP, CSV Injection)."""
 
 
 def render_report(report: Report, by: GroupBy, screen: Screen = PIPE) -> Text:
-    """Return the table, if there are groups, and the summary below it."""
+    """Format a report as a table of its groups, with the summary below it."""
     page = TextLines(screen)
     if report.groups and by == "job":
-        add_listing(
+        add_listing_table(
             page,
             (*_JOB_COLUMNS, *_PHASE_COLUMNS),
             style_rows(map(_job_row, report.groups)),
@@ -59,7 +59,7 @@ def render_report(report: Report, by: GroupBy, screen: Screen = PIPE) -> Text:
     elif report.groups:
         name = "GPUS PER JOB" if by == "size" else (grouping_label_key(by) or by).upper()
         header = name, *_GROUP_COLUMNS, *(("ALLOCATABLE",) if by == "model" else ())
-        add_listing(
+        add_listing_table(
             page, header, style_rows(map(_group_row, (*report.groups, report.total))), spare=_GROUP_DROP_ORDER
         )
     page.add_blank_line()
@@ -99,11 +99,11 @@ def report_csv(report: Report, by: GroupBy) -> str:
     text = StringIO()
     writer = csv.writer(text, lineterminator="\n")
     writer.writerow(report_columns(by))
-    writer.writerows(map(_csv_cell, row.values()) for row in report.rows())
+    writer.writerows(map(_escaped_csv_cell, row.values()) for row in report.rows())
     return text.getvalue().removesuffix("\n")
 
 
-def _csv_cell(value: str | float | None) -> str:
+def _escaped_csv_cell(value: str | float | None) -> str:
     if value is None:
         return ""
     if not isinstance(value, str):

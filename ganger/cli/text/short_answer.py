@@ -30,7 +30,7 @@ from ganger.why.answer.wait_lines import format_time_since
 
 
 class LineBudget(NamedTuple):
-    """The lines for the headline with the counts and the causes, for the quote, and for each warning."""
+    """The most lines that a short answer gives to the causes, to a quoted message, and to a warning."""
 
     causes: int
     quote: int
@@ -60,7 +60,7 @@ def add_headline(page: TextLines, answer: Brief) -> None:
 def add_causes(
     page: TextLines, answer: Explanation, counts: tuple[str, str], room: LineBudget | None
 ) -> None:
-    """Add the `counts`, the clauses of the headline, and the other findings; without a `room`, all of them.
+    """Add the Pod `counts` and the reasons why a job waits, cut to the line budget `room`, if any.
 
     What is fine, the counts and the cleared findings, gets only the lines that the causes leave.
     """
@@ -68,13 +68,13 @@ def add_causes(
     if room is None:
         passages = [("Because", wrap_lines(each, width)) for each in clauses]
         passages += [(label, wrap_lines(each.text, width)) for label, each in others]
-        page.add_fact(*counts)
+        page.add_field_if_set(*counts)
     else:
         left = page.scale_line_count(room.causes) - len(page.lines)
         causes, is_cut = _fit_causes_to_lines(page, clauses, others, left)
         left = 0 if is_cut else left - sum(len(lines) for _, lines in causes)
         if len(lines := wrap_lines(counts[1], width)) <= left:
-            page.add_passage(counts[0], lines)
+            page.add_labelled_lines(counts[0], lines)
             left -= len(lines)
         passages = [each for each in causes if each[0] != _DOUBTS_LABEL]
         for label, each in others:
@@ -84,7 +84,7 @@ def add_causes(
         passages += [each for each in causes if each[0] == _DOUBTS_LABEL]
     above = ""
     for label, lines in passages:
-        page.add_passage("" if label == above else label, lines)
+        page.add_labelled_lines("" if label == above else label, lines)
         above = label
 
 
@@ -123,7 +123,9 @@ def _fit_causes_to_lines(
     return found, True
 
 
-def add_quotes(page: TextLines, answer: Explanation, room: LineBudget | None, *, exact: bool) -> None:
+def add_quoted_messages(
+    page: TextLines, answer: Explanation, room: LineBudget | None, *, exact: bool
+) -> None:
     """Add the messages of other components; uncut if `room`, the line budget, is None."""
 
     def add_message(label: str, lead: str, message: str, *, is_warning: bool = False) -> None:
@@ -148,7 +150,7 @@ def add_quotes(page: TextLines, answer: Explanation, room: LineBudget | None, *,
     if has_message and answer.summary:
         add_message("Message", "", answer.summary)
     elif is_unsaid and not has_message and answer.waiting_since is not None and not (warnings or has_nodes):
-        page.add_fact("Said by", "no message of its scheduler was found")
+        page.add_field_if_set("Said by", "no message of its scheduler was found")
     for number, (about, each) in enumerate(warnings[: None if room is None else _MAX_WARNINGS]):
         lead = f"{about}: {each.reason}: " if each.reason else f"{about}: "
         add_message("" if number else "Warnings", lead, each.message, is_warning=True)
@@ -157,16 +159,16 @@ def add_quotes(page: TextLines, answer: Explanation, room: LineBudget | None, *,
 def add_remedies(
     page: TextLines, answer: Explanation, *, is_whole: bool, searched: bool, must_fit: bool
 ) -> int:
-    """Add the remedies and the note on their rivals. Returns how many helpful remedies are left out.
+    """Add the changes that would start the job. Return how many helpful ones are left out.
 
     The first remedy is always there. If it `must_fit` and does not, it lacks its commands. One line stays
     free for the answer's end.
     """
     every, width = remedies_of(answer), page.fact_width
-    limit = _search_limit_lines(answer, width, is_whole=is_whole)
+    limit = _search_cut_off_lines(answer, width, is_whole=is_whole)
     failures = [line for each in answer.would_help_failures or () for line in wrap_lines(each, width)]
 
-    def notes(remedies: Sequence[HelpfulChange]) -> list[str]:
+    def caveat_lines(remedies: Sequence[HelpfulChange]) -> list[str]:
         return [
             *wrap_lines(rival_jobs_caveat(remedies), width, None if is_whole else page.scale_line_count(2)),
             *failures,
@@ -180,26 +182,26 @@ def add_remedies(
             - len(page.lines)
             - 1
             - len(limit)
-            - len(notes([*shown, remedy]))
+            - len(caveat_lines([*shown, remedy]))
         )
         if not is_whole and len("\n".join(lines).splitlines()) > left:
             if shown:
                 break  # a later remedy does more harm, so it does not take the place of this one
             if must_fit:
                 lines = _remedy_without_commands(remedy, width, left)
-        page.add_passage("" if shown else "Would help", lines)
+        page.add_labelled_lines("" if shown else "Would help", lines)
         shown.append(remedy)
     if not shown:
         none = no_remedy_message(answer) if searched else "not searched for, since --deadline is 0"
-        page.add_passage(
+        page.add_labelled_lines(
             "Would help", wrap_lines(none, width, None if is_whole else page.scale_line_count(3))
         )
-    page.add_passage("", limit)
-    page.add_passage("Note", notes(shown))
+    page.add_labelled_lines("", limit)
+    page.add_labelled_lines("Note", caveat_lines(shown))
     return sum(each not in shown and not each.is_not_enough for each in every)
 
 
-def _search_limit_lines(answer: Explanation, width: int, *, is_whole: bool) -> list[str]:
+def _search_cut_off_lines(answer: Explanation, width: int, *, is_whole: bool) -> list[str]:
     if not answer.would_help_cut_off:
         return []
     left = untried_remedies_text(answer)

@@ -6,7 +6,6 @@ from ganger.simulate.simulate import SimulationSummary
 
 
 def summary_lines(summary: SimulationSummary) -> list[str]:
-    """One line for each figure of a simulation."""
     waits = summary.waits
     rows = [
         ("Nodes:", str(summary.nodes)),
@@ -24,11 +23,11 @@ def summary_lines(summary: SimulationSummary) -> list[str]:
             ),
         ),
         ("Longest wait:", summary.longest or "none"),
-        ("GPU use:", _format_permille(summary.gpu_permille)),
+        ("GPU use:", _format_gpu_use_percent(summary.gpu_permille)),
         ("Time simulated:", format_duration(summary.span_us)),
     ]
     return align_columns(rows)
 
 
-def _format_permille(permille: int | None) -> str:
+def _format_gpu_use_percent(permille: int | None) -> str:
     return "no GPUs" if permille is None else f"{permille // 10}.{permille % 10} %"

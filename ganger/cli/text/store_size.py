@@ -9,7 +9,6 @@ from ganger.store.retention.sizes import RowsSize, StoreSize
 
 
 def print_store_size(size: StoreSize) -> None:
-    """Print the size on disk, then the data of each cluster."""
     free = f", of which {decimal(size.free_bytes)} are free for new events" if size.free_bytes else ""
     print(f"{decimal(size.disk_bytes)} on disk{free}")
     if size.disk_bytes_by_table:

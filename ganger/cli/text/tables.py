@@ -32,7 +32,7 @@ Rows = Sequence[Sequence[Cell]]
 
 
 class _Layout(NamedTuple):
-    """The widths of the columns that are shown, by their index. The column `below` stands below its row."""
+    """A table's layout: the widths of its shown columns by index, and the column moved `below` each row."""
 
     widths: dict[int, int]
     gap: int
@@ -49,7 +49,7 @@ def add_table(page: TextLines, headers: Sequence[str], rows: Rows, *, align: str
     )
 
 
-def add_listing(
+def add_listing_table(
     page: TextLines, headers: Sequence[str], rows: Rows, *, align: str = "", spare: Sequence[str] = ()
 ) -> None:
     """Add a table that scripts may read: in a pipe it has all columns, and one line for each row.
@@ -88,9 +88,8 @@ def style_rows(rows: Iterable[Sequence[str]]) -> Rows:
 def print_table(
     headers: Sequence[str], rows: Iterable[Sequence[str]], *, align: str = "", spare: Sequence[str] = ()
 ) -> None:
-    """Print a listing for the current screen."""
     page = TextLines(current_screen())
-    add_listing(page, headers, style_rows(rows), align=align, spare=spare)
+    add_listing_table(page, headers, style_rows(rows), align=align, spare=spare)
     print_text(page.text())
 
 
@@ -107,7 +106,7 @@ def _add_fitted_table(
             (head, cell) for head, cell in zip_longest(heads, row, fillvalue="") if cell_text(cell).strip()
         ]
         parts = (part for head, cell in cells for part in ("; ", head, ": " if cell_text(head) else "", cell))
-        page.add_beside(Text(" " * indent), Text.assemble(*parts)[2:], hang=len(_BELOW_INDENT))
+        page.add_with_prefix(Text(" " * indent), Text.assemble(*parts)[2:], hang=len(_BELOW_INDENT))
     return ()
 
 
@@ -157,7 +156,7 @@ def _longest_word_width(cell: Cell) -> int:
 def _add_rows(page: TextLines, table: Rows, align: str, indent: int, layout: _Layout) -> None:
     """Add the rows. rich's own Table is not used, since it needs seconds for some thousand rows."""
     for row in table:
-        cells = [_cell_lines(cell_text(row[at]), width) for at, width in layout.widths.items()]
+        cells = [_wrap_cell_to_lines(cell_text(row[at]), width) for at, width in layout.widths.items()]
         for pieces in zip_longest(*cells, fillvalue=""):
             line, spans = " " * indent, []
             for (at, width), piece in zip(layout.widths.items(), pieces, strict=True):
@@ -171,8 +170,8 @@ def _add_rows(page: TextLines, table: Rows, align: str, indent: int, layout: _La
             page.add_line(" " * indent, _BELOW_INDENT, row[layout.below])
 
 
-def _cell_lines(text: str, width: int) -> list[str]:
-    """Return the lines of a cell. What follows a line break in it is marked."""
+def _wrap_cell_to_lines(text: str, width: int) -> list[str]:
+    """Wrap a cell's text. A line after a line break in it starts with a mark."""
     if cell_len(text) <= width and "\n" not in text:
         return [text]
     first, *further = text.split("\n")

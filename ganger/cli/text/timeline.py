@@ -37,8 +37,7 @@ _DAY: Final = 86_400 * SECOND
 _ZERO_AMOUNTS: Final = ResourceInTime(allocatable=0, in_use=0, waiting=0)
 
 
-def chart_columns_for(screen: Screen) -> int:
-    """Return how many moments a chart can show on `screen`."""
+def chart_column_count(screen: Screen) -> int:
     return min(_MAX_CHART_COLUMNS, screen.width - _LABEL_WIDTH)
 
 
@@ -46,7 +45,7 @@ def render_timeline(found: Timeline, signs: ChartCharacters = BLOCKS, screen: Sc
     """Format a timeline. Usage is scaled to the allocatable amount, waiting demand to its maximum."""
     page = TextLines(screen)
     page.add_line(_title_text(found))
-    for name, amounts in _chart_series(found):
+    for name, amounts in _amounts_by_charted_resource(found):
         if len(found.moments) > 1:
             page.add_blank_line()
         _add_chart(page, name, amounts, signs)
@@ -62,30 +61,35 @@ def render_timeline(found: Timeline, signs: ChartCharacters = BLOCKS, screen: Sc
     )
     if found.held:
         page.add_blank_line()
-        _add_node_user_bars(page, found, signs)
+        _add_bars_of_jobs_on_nodes(page, found, signs)
     for note in found.notes:
         page.add_blank_line()
         page.add_line((note, FAINT))
     return page.text()
 
 
-def _title_text(found: Timeline) -> str:
-    first, last = found.moments[0], found.moments[-1]
-    if len(found.moments) == 1:
+def _title_text(timeline: Timeline) -> str:
+    first, last = timeline.moments[0], timeline.moments[-1]
+    if len(timeline.moments) == 1:
         return f"At {strip_zero_micros(last.time)}"
-    step = format_duration(found.step_seconds * SECOND)
+    step = format_duration(timeline.step_seconds * SECOND)
     return f"From {strip_zero_micros(first.time)} to {strip_zero_micros(last.time)}, one column is {step}"
 
 
-def _chart_series(found: Timeline) -> Iterator[tuple[str, Sequence[ResourceInTime | GpusInTime]]]:
+def _amounts_by_charted_resource(
+    timeline: Timeline,
+) -> Iterator[tuple[str, Sequence[ResourceInTime | GpusInTime]]]:
     """Yield GPU cards if they differ, devices, then cpu and memory, if a node or a Pod had any."""
-    if any(each.has_other_gpus for each in found.moments):
-        yield GPU_CARDS, [each.gpus or _ZERO_AMOUNTS for each in found.moments]
+    if any(each.gpus_differ_from_resources for each in timeline.moments):
+        yield GPU_CARDS, [each.gpus or _ZERO_AMOUNTS for each in timeline.moments]
     used = {
-        name for each in found.moments for name, amounts in each.resources.items() if amounts != _ZERO_AMOUNTS
+        name
+        for each in timeline.moments
+        for name, amounts in each.resources.items()
+        if amounts != _ZERO_AMOUNTS
     }
     for name in sorted(used, key=lambda name: (name in (CPU, MEMORY), name)):
-        yield name, [each.resources.get(name, _ZERO_AMOUNTS) for each in found.moments]
+        yield name, [each.resources.get(name, _ZERO_AMOUNTS) for each in timeline.moments]
 
 
 # Charts
@@ -105,12 +109,15 @@ def _add_chart(
         return
     high, low = (1, 1) if name in (CPU, MEMORY) else (3, 2)
     shares = [each.in_use / each.allocatable if each.allocatable else 0.0 for each in amounts]
-    _add_chart_lines(page, "in use 100%", _draw_columns(shares, high, signs), _IN_USE)
+    _add_chart_lines(page, "in use 100%", _bar_chart_lines(shares, high, signs), _IN_USE)
     most = max(each.waiting for each in amounts)
     if most:
         heights = [each.waiting / most for each in amounts]
         _add_chart_lines(
-            page, f"waiting {_format_short_amount(name, most)}", _draw_columns(heights, low, signs), _WAITING
+            page,
+            f"waiting {_format_short_amount(name, most)}",
+            _bar_chart_lines(heights, low, signs),
+            _WAITING,
         )
 
 
@@ -121,8 +128,8 @@ def _add_chart_lines(page: TextLines, label: str, rows: Iterable[str], style: st
         label = ""
 
 
-def _draw_columns(heights: Sequence[float], rows: int, signs: ChartCharacters) -> Iterator[str]:
-    """Columns as lines of text, the upper one first. Heights are from 0 to 1; any but 0 can be seen."""
+def _bar_chart_lines(heights: Sequence[float], rows: int, signs: ChartCharacters) -> Iterator[str]:
+    """Yield the lines of a bar chart, top first. Heights are from 0 to 1; any above 0 is visible."""
     full = len(signs.heights) - 1
     levels = [max(round(min(height, 1.0) * rows * full), 1 if height else 0) for height in heights]
     for row in reversed(range(rows)):
@@ -152,7 +159,6 @@ def _format_rounded(amount: float, unit: int) -> str:
 
 
 def _time_axis_line(timeline: Timeline, width: int) -> str:
-    """Return the time axis: the times of some columns, each after a `|` at its column."""
     moments = timeline.moments
     span = parse_rfc3339(moments[-1].time) - parse_rfc3339(moments[0].time)
     step = timeline.step_seconds * SECOND
@@ -187,12 +193,12 @@ def _add_attempt_marks(page: TextLines, timeline: Timeline) -> None:
         _add_chart_lines(page, "attempts", ["".join(marks)], "")
 
 
-def _column_of_attempt(found: Timeline, attempt: AttemptInTime) -> int:
+def _column_of_attempt(timeline: Timeline, attempt: AttemptInTime) -> int:
     """The column of the last moment that is not after `attempt`."""
-    return max(sum(each.time <= attempt.time for each in found.moments) - 1, 0)
+    return max(sum(each.time <= attempt.time for each in timeline.moments) - 1, 0)
 
 
-def _add_node_user_bars(page: TextLines, timeline: Timeline, signs: ChartCharacters) -> None:
+def _add_bars_of_jobs_on_nodes(page: TextLines, timeline: Timeline, signs: ChartCharacters) -> None:
     """Add the jobs that used most of what the object waited for, each with a bar for its time."""
     begin, end = (parse_rfc3339(timeline.moments[place].time) for place in (0, -1))
     bars = [_draw_time_bar(each, begin, end, signs) for each in timeline.held]
@@ -202,8 +208,9 @@ def _add_node_user_bars(page: TextLines, timeline: Timeline, signs: ChartCharact
     shown = sorted(by_size[:_MAX_JOB_BARS])
     page.add_line((f"Jobs which had {timeline.held[0].resource} on the nodes that it could use", LABEL))
     for each in shown:
-        page.add_beside(
-            Text.assemble("  ", (bars[each], _IN_USE), "  "), Text(_describe_node_user(timeline.held[each]))
+        page.add_with_prefix(
+            Text.assemble("  ", (bars[each], _IN_USE), "  "),
+            Text(_describe_job_node_usage(timeline.held[each])),
         )
     more = len(bars) + timeline.more_held - len(shown)
     if more:
@@ -211,7 +218,6 @@ def _add_node_user_bars(page: TextLines, timeline: Timeline, signs: ChartCharact
 
 
 def _draw_time_bar(held: NodesHeld, begin: int, end: int, signs: ChartCharacters) -> str:
-    """Draw the time in which a job used the nodes, as a part of the whole time."""
     length = max(end - begin, 1)
     since = max(parse_rfc3339(held.since) - begin, 0)
     until = length if held.until is None else min(parse_rfc3339(held.until) - begin, length)
@@ -220,6 +226,6 @@ def _draw_time_bar(held: NodesHeld, begin: int, end: int, signs: ChartCharacters
     return (" " * first + signs.bar * (last - first)).ljust(_BAR_WIDTH)
 
 
-def _describe_node_user(held: NodesHeld) -> str:
+def _describe_job_node_usage(held: NodesHeld) -> str:
     kind, _, name = (held.workload or held.object).split("/")
     return f"{kind} {name}, {held.amount} on {count_noun(held.nodes, 'node')}"

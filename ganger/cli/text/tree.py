@@ -15,33 +15,31 @@ _MAX_OFF_PATH_GROUPS = 2
 _PATH_MARK = ">"
 
 
-class _AlwaysShown(NamedTuple):
+class _AlwaysShownGroups(NamedTuple):
     """The groups that are always shown: the `path` to the cause, and the `target` of the explanation."""
 
     path: Sequence[str]
     target: str
 
-    def includes(self, node: TreeNode) -> bool:
-        """Whether `node` is one of these groups or above one."""
-        return node.group in self.path or self.includes_target(node)
+    def is_in_subtree_of(self, node: TreeNode) -> bool:
+        return node.group in self.path or self.is_target_in_subtree_of(node)
 
-    def includes_target(self, node: TreeNode) -> bool:
-        """Whether `node` is the target or above it."""
-        return node.group == self.target or any(map(self.includes_target, node.children))
+    def is_target_in_subtree_of(self, node: TreeNode) -> bool:
+        return node.group == self.target or any(map(self.is_target_in_subtree_of, node.children))
 
 
-def add_tree(page: TextLines, tree: TreeNode, *, path: Sequence[str], target: str) -> None:
+def add_group_tree_table(page: TextLines, tree: TreeNode, *, path: Sequence[str], target: str) -> None:
     """Add `tree` to `page`, with marks for the `path` to the cause."""
-    rows = list(_subtree_rows(tree, _AlwaysShown(path, target), depth=0))
+    rows = list(_subtree_rows(tree, _AlwaysShownGroups(path, target), depth=0))
     add_table(page, ("group", "needs", "has", "run", "fit", ""), rows, align="<<>>>~")
 
 
-def _subtree_rows(node: TreeNode, always: _AlwaysShown, *, depth: int) -> Iterator[list[Cell]]:
+def _subtree_rows(node: TreeNode, always: _AlwaysShownGroups, *, depth: int) -> Iterator[list[Cell]]:
     yield _group_row(node, always, depth)
-    if depth and not always.includes(node):
+    if depth and not always.is_in_subtree_of(node):
         return
     kinds = _bucket_equal_groups(node.children, always)
-    shown = [kind for kind in kinds if always.includes(kind[0])]
+    shown = [kind for kind in kinds if always.is_in_subtree_of(kind[0])]
     others = [kind for kind in kinds if kind not in shown]
     shown += others[:_MAX_OFF_PATH_GROUPS]
     hidden = [each for kind in others[_MAX_OFF_PATH_GROUPS:] for each in kind]
@@ -58,12 +56,11 @@ def _subtree_rows(node: TreeNode, always: _AlwaysShown, *, depth: int) -> Iterat
         yield _collapsed_groups_row(count_noun(len(hidden), "more group"), reason, depth + 1)
 
 
-def _bucket_equal_groups(children: Sequence[TreeNode], always: _AlwaysShown) -> list[list[TreeNode]]:
-    """Put equal `children` into one bucket each, except those that are always shown."""
+def _bucket_equal_groups(children: Sequence[TreeNode], always: _AlwaysShownGroups) -> list[list[TreeNode]]:
     kinds: list[list[TreeNode]] = []
     for child in children:
-        apart = always.includes(child)
-        found = (kind for kind in kinds if not apart and not always.includes(kind[0]))
+        apart = always.is_in_subtree_of(child)
+        found = (kind for kind in kinds if not apart and not always.is_in_subtree_of(kind[0]))
         alike = next((kind for kind in found if _are_subtrees_equal(kind[0], child)), None)
         if alike is None:
             kinds.append([child])
@@ -73,7 +70,6 @@ def _bucket_equal_groups(children: Sequence[TreeNode], always: _AlwaysShown) -> 
 
 
 def _are_subtrees_equal(first: TreeNode, second: TreeNode) -> bool:
-    """Whether two groups and all groups below them have the same figures and reasons."""
     return (
         _comparison_key(first) == _comparison_key(second)
         and len(first.children) == len(second.children)
@@ -86,12 +82,12 @@ def _comparison_key(node: TreeNode) -> tuple[object, ...]:
     return (kind, node.policy, node.min_count, node.created, node.scheduled, node.placeable, node.reason)
 
 
-def _group_row(node: TreeNode, always: _AlwaysShown, depth: int) -> list[Cell]:
+def _group_row(node: TreeNode, always: _AlwaysShownGroups, depth: int) -> list[Cell]:
     mark = _PATH_MARK if node.group in always.path else " "
     name = f"{mark} {'  ' * depth}{node.group.rpartition('/')[2]}"
     had = "" if node.placeable is None else str(node.placeable)
     domain = f"{node.domain}: " if node.domain and not node.refused_domains else ""
-    closed = node.children and depth and not always.includes(node)
+    closed = node.children and depth and not always.is_in_subtree_of(node)
     below_count = f" ({len(node.children)} below)" if closed else ""
     return [
         (name, LABEL) if node.group == always.target else name,

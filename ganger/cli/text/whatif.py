@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 from rich.text import Text
 
-from ganger.advising.unread_kinds import save_kinds_sentence
+from ganger.advising.unread_kinds import kubectl_get_advice_sentence
 from ganger.cli.console import PIPE, STATUS_COLOURS, Screen
 from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines, join_truncated
 from ganger.cli.text.short_answer import remedy_lines
@@ -27,7 +27,7 @@ from ganger.whatif.forking.outcomes import CANNOT_TELL, EntityOutcome
 from ganger.whatif.gangs_below_minimum import BelowMinimum
 from ganger.whatif.gated_gangs import HeldOutcome
 from ganger.whatif.kueue_admissions import WorkloadOutcome
-from ganger.whatif.start_gate import effects_on_other_jobs, kueue_outcome_of
+from ganger.whatif.overall_result import effects_on_other_jobs, kueue_outcome_of
 from ganger.whatif.submitted_jobs import SubmittedJob
 from ganger.whatif.whatif import ComparedWithLog, WhatIf
 from ganger.why.answer.headline import distinct_remedies, rival_jobs_caveat
@@ -51,7 +51,7 @@ _MAX_REMEDIES: Final = 3
 def render_whatif(
     whole: WhatIf, *, all_waiting: bool = False, needs_job: bool = False, screen: Screen = PIPE
 ) -> Text:
-    """`whole` as text. With `all_waiting`, each job that still waits is named.
+    """Format a what-if result as text. With `all_waiting`, name each job that still waits.
 
     If the question `needs_job` and there is none, the first line states that.
     """
@@ -62,21 +62,21 @@ def render_whatif(
         page.add_line(_overall_verdict_text(whole.submitted))
     for job in whole.submitted:
         page.add_blank_line()
-        _add_submitted_job(page, job, _submitted_job_facts(job, whole))
+        _add_submitted_job(page, job, _submitted_job_labelled_rows(job, whole))
     page.add_blank_line()
-    if effects := _describe_other_effects(result):
+    if effects := _describe_effects_on_other_jobs(result):
         page.add_line(effects)
     page.add_blank_line()
     page.add_line(("What if  ", LABEL), join_truncated(result.changes, what="changes") or "no change", hang=9)
-    page.add_line(("Fork     ", LABEL), _describe_fork(result), hang=9)
+    page.add_line(("Fork     ", LABEL), _describe_simulated_period(result), hang=9)
     for line in _log_comparison_lines(result.recorded):
         page.add_line(("Log      ", LABEL), line, hang=9)
     page.add_blank_line()
-    for line in admission_lines(whole, result.admissions):
+    for line in kueue_admission_lines(whole, result.admissions):
         page.add_line(line, hang=4)
     if result.admissions:
         page.add_blank_line()
-    if drained := [_drained_row(each) for each in result.jobs if each.evicted]:
+    if drained := [_drained_job_row(each) for each in result.jobs if each.evicted]:
         add_table(page, ("JOB", "EVICTED", "THEN"), drained, align="<<~", indent=0)
         page.add_blank_line()
     if others := list(_affected_job_rows(result)):
@@ -96,14 +96,14 @@ def render_whatif(
     return text
 
 
-def admission_lines(found: WhatIf, outcomes: Sequence[WorkloadOutcome]) -> list[str]:
+def kueue_admission_lines(found: WhatIf, outcomes: Sequence[WorkloadOutcome]) -> list[str]:
     """Describe what Kueue would do with `outcomes`, which are among the admissions of `found`."""
     jobs = {each.workload: each.job for each in found.admissions if each.job}
     return [line for outcome in outcomes for line in _describe_admission(outcome, jobs)]
 
 
 def warning_sentences(found: WhatIf, *, quoting: bool = True) -> list[str]:
-    """Return sentences on what the tables omit. They quote a scheduler only with `quoting`."""
+    """Return the warnings and caveats of a what-if result. Only with `quoting` they quote a scheduler."""
     return [
         *(f"{each.job} waits: {each.because}" for each in found.jobs if each.because),
         *(_drain_notes(found.drain, found.below_minimum) if found.drain else ()),
@@ -141,14 +141,14 @@ def _still_waiting_lines(result: WhatIf, *, every: bool) -> Iterator[str]:
         if every:
             yield from (f"  {job}" for job in others)
     if rest := {job for cause in causes[len(shown) :] for job in cause.jobs}:
-        yield f"{_count_text(len(rest), 'more job')} for other causes; --all-waiting lists them"
+        yield f"{_count_with_noun(len(rest), 'more job')} for other causes; --all-waiting lists them"
 
 
-def _count_text(number: int, noun: str) -> str:
+def _count_with_noun(number: int, noun: str) -> str:
     return f"{number} {by_count(number, noun, f'{noun}s')}"
 
 
-def _drained_row(job: JobDifference) -> list[Cell]:
+def _drained_job_row(job: JobDifference) -> list[Cell]:
     where = f"on {join_truncated(job.nodes, what='nodes')}"
     runs = "may fit" if job.effect == "unknown" else by_count(job.placed, "starts", "start")
     parts = (
@@ -157,7 +157,7 @@ def _drained_row(job: JobDifference) -> list[Cell]:
         (job.lost, f"{by_count(job.lost, 'is', 'are')} not made again"),
     )
     then = ", ".join(f"{number} {what}" for number, what in parts if number)
-    return [job.job, _count_text(job.evicted, "Pod"), then]
+    return [job.job, _count_with_noun(job.evicted, "Pod"), then]
 
 
 def _drain_notes(drain: DrainOutcome, for_good: Sequence[BelowMinimum]) -> Iterator[str]:
@@ -172,12 +172,12 @@ def _drain_notes(drain: DrainOutcome, for_good: Sequence[BelowMinimum]) -> Itera
         yield f"kubectl drain needs --force: {join_truncated(lost, what='Pods')} {verb} no controller"
     if drain.ignored:
         verb = by_count(drain.ignored, "stays", "stay")
-        yield f"{_count_text(drain.ignored, 'DaemonSet or mirror Pod')} {verb}"
+        yield f"{_count_with_noun(drain.ignored, 'DaemonSet or mirror Pod')} {verb}"
     if drain.unread_budgets and drain.evicted:
         yield "No PodDisruptionBudget was read. If there are any, they can stop the drain"
 
 
-def _submitted_job_facts(job: SubmittedJob, result: WhatIf) -> Iterator[tuple[str, Cell]]:
+def _submitted_job_labelled_rows(job: SubmittedJob, result: WhatIf) -> Iterator[tuple[str, Cell]]:
     """Yield labelled facts on a submitted job: its admission by Kueue, and the outcome of its Pods."""
     admission = kueue_outcome_of(job, result)
     if admission is not None and admission.reserved:
@@ -196,7 +196,7 @@ def _submitted_job_facts(job: SubmittedJob, result: WhatIf) -> Iterator[tuple[st
 
 
 def _describe_reserved_quota(outcome: WorkloadOutcome) -> str:
-    pods = _count_text(sum(outcome.counts.values()), "Pod")
+    pods = _count_with_noun(sum(outcome.counts.values()), "Pod")
     flavors = join_truncated(sorted({name for each in outcome.flavors.values() for name in each.values()}))
     return f"quota of {flavors} in ClusterQueue {outcome.cluster_queue} for {pods}"
 
@@ -231,15 +231,18 @@ def _cannot_tell_notes(result: WhatIf, *, quoting: bool) -> Iterator[str]:
     if unread := [each for each in result.not_judged if each.unread]:
         entities = join_truncated(each.entity for each in unread)
         kinds = (kind_named(name) for each in unread for name in each.unread)
-        yield f"Cannot tell whether {entities} would get volumes or devices. {save_kinds_sentence(kinds)}"
+        yield (
+            f"Cannot tell whether {entities} would get volumes or devices. "
+            f"{kubectl_get_advice_sentence(kinds)}"
+        )
 
 
-def _describe_fork(found: WhatIf) -> str:
-    span = format_duration(parse_rfc3339(found.until) - parse_rfc3339(found.fork.time))
-    fork = f"at position {found.fork.position} ({truncate_to_seconds(found.fork.time)})"
+def _describe_simulated_period(result: WhatIf) -> str:
+    span = format_duration(parse_rfc3339(result.until) - parse_rfc3339(result.fork.time))
+    fork = f"at position {result.fork.position} ({truncate_to_seconds(result.fork.time)})"
     return (
         f"{fork}, {span} simulated"
-        if found.complete
+        if result.complete
         else f"{fork}, stopped by the deadline after {span} simulated"
     )
 
@@ -269,7 +272,7 @@ def _log_comparison_lines(recorded: ComparedWithLog | None) -> Iterator[str]:
 
 
 def _affected_job_rows(result: WhatIf) -> Iterator[list[Cell]]:
-    """One row for each job that was not drained."""
+    """Yield each affected job's outcome without and with the change, except drained jobs."""
     job_of = {entity: job for job in result.jobs for entity in job.entities}
     by_job: dict[str, list[OutcomeDifference]] = {}
     for each in result.differences:
@@ -288,12 +291,12 @@ def _affected_job_rows(result: WhatIf) -> Iterator[list[Cell]]:
 
 
 def _pod_outcomes_cell(courses: Sequence[EntityOutcome | None]) -> Cell:
-    """The Pods of one job which differ, single or in groups, counted by verdict."""
+    """Return a table cell that counts a job's affected Pods by their verdict."""
     existing = [each for each in courses if each is not None]
     if not existing:
         return ("no such Pods", FAINT)
     verdicts = Counter(each.verdict for each in existing for _ in range(each.pods or 1))
-    parts = [f"{_count_text(number, 'Pod')} {verdict}" for verdict, number in sorted(verdicts.items())]
+    parts = [f"{_count_with_noun(number, 'Pod')} {verdict}" for verdict, number in sorted(verdicts.items())]
     together = replace(
         existing[0],
         nodes={pod: node for each in existing for pod, node in each.nodes.items()},
@@ -301,7 +304,7 @@ def _pod_outcomes_cell(courses: Sequence[EntityOutcome | None]) -> Cell:
         orphaned=tuple(orphan for each in existing for orphan in each.orphaned),
     )
     style = STATUS_COLOURS.get(together.verdict, "") if len(verdicts) == 1 else ""
-    return ", ".join((*parts, *_placement_clauses(together))), style
+    return ", ".join((*parts, *_node_and_eviction_clauses(together))), style
 
 
 def _outcome_cell(course: EntityOutcome | None) -> Cell:
@@ -314,10 +317,10 @@ def _outcome_clauses(course: EntityOutcome) -> Iterator[str]:
     yield "cannot tell, may fit" if course.unread else _verdict_and_wait_text(course)
     if course.bound < course.pods:
         yield f"{course.bound}/{course.pods} running"
-    yield from _placement_clauses(course)
+    yield from _node_and_eviction_clauses(course)
 
 
-def _placement_clauses(course: EntityOutcome) -> Iterator[str]:
+def _node_and_eviction_clauses(course: EntityOutcome) -> Iterator[str]:
     if course.nodes:
         yield f"on {join_truncated(dict.fromkeys(course.nodes.values()), what='nodes')}"
     if course.evicted:
@@ -355,7 +358,7 @@ def _describe_taint_eviction(eviction: TaintEviction) -> str:
 
 
 def _describe_gated_gang(gang: HeldOutcome) -> str:
-    """Describe whether there is room for a gang whose system decides when it may have Pods."""
+    """Describe whether a gang that another gang system gates would fit on the nodes."""
     without = gang.room_without or ("ganger cannot tell" if gang.unknown_without else "there is no room")
     waits = f"Not simulated: {gang.system} keeps {gang.group} waiting"
     if gang.unknown and gang.affected:
@@ -372,16 +375,16 @@ def _describe_gated_gang(gang: HeldOutcome) -> str:
 
 def summary_line(found: WhatIf) -> str:
     verdict = _overall_verdict_text(found.submitted) if found.submitted else ""
-    return ". ".join(filter(None, (verdict, _describe_other_effects(effects_on_other_jobs(found)))))
+    return ". ".join(filter(None, (verdict, _describe_effects_on_other_jobs(effects_on_other_jobs(found)))))
 
 
-def _describe_other_effects(result: WhatIf) -> str:
+def _describe_effects_on_other_jobs(result: WhatIf) -> str:
     parts = []
     other = "other " if result.submitted else ""
     drained = [job for job in result.jobs if job.evicted]
     if drained:
         parts.append(
-            f"The drain stops Pods of {_count_text(len(drained), 'job')}"
+            f"The drain stops Pods of {_count_with_noun(len(drained), 'job')}"
             f"{_effect_counts_clause(drained, result)}"
         )
     if result.drain and result.drain.unfinished:
@@ -390,9 +393,9 @@ def _describe_other_effects(result: WhatIf) -> str:
     differ = len(others if result.jobs else result.differences) + sum(gang.affected for gang in result.held)
     compared = (result.compared_jobs or result.compared) + len(result.held)
     if result.admissions:
-        parts.append(f"{_count_text(len(result.admissions), f'{other}Workload')} of Kueue affected")
+        parts.append(f"{_count_with_noun(len(result.admissions), f'{other}Workload')} of Kueue affected")
     elif differ:
-        jobs = _count_text(differ, "other job") if drained or other else f"{differ} of {compared} jobs"
+        jobs = _count_with_noun(differ, "other job") if drained or other else f"{differ} of {compared} jobs"
         parts.append(f"{jobs} affected{_effect_counts_clause(others, result)}")
     elif not drained and all(job.starts is not None for job in result.submitted):
         otherwise = " otherwise" if result.taint_evictions else ""
@@ -402,9 +405,9 @@ def _describe_other_effects(result: WhatIf) -> str:
     return ". ".join(parts)
 
 
-def _effect_counts_clause(jobs: Sequence[JobDifference], found: WhatIf) -> str:
-    """`: 1 starts, 2 then wait`, or nothing."""
-    waiting = {job for cause in found.waiting_by_cause for job in cause.jobs}
+def _effect_counts_clause(jobs: Sequence[JobDifference], result: WhatIf) -> str:
+    """Count the jobs by effect, as in `: 1 starts, 2 then wait`; empty without any."""
+    waiting = {job for cause in result.waiting_by_cause for job in cause.jobs}
     counts = Counter(
         "in part" if job.effect == "starts" and job.job in waiting else job.effect for job in jobs
     )
@@ -417,7 +420,7 @@ def _effect_counts_clause(jobs: Sequence[JobDifference], found: WhatIf) -> str:
 
 
 def _overall_verdict_text(jobs: Sequence[SubmittedJob]) -> str:
-    """The first line of the answer. There is at least one job."""
+    """Return the headline on whether the submitted jobs would start. There must be at least one."""
     if len(jobs) == 1:
         return _job_verdict_text(jobs[0])
     whole = f"of {len(jobs)} submitted jobs"

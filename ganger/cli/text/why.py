@@ -11,12 +11,12 @@ from ganger.cli.text.short_answer import (
     LineBudget,
     add_causes,
     add_headline,
-    add_quotes,
+    add_quoted_messages,
     add_remedies,
 )
 from ganger.cli.text.tables import add_table
-from ganger.cli.text.tree import add_tree
-from ganger.cli.text.why_levels import add_node_overview, add_placements, add_preemption
+from ganger.cli.text.tree import add_group_tree_table
+from ganger.cli.text.why_levels import add_node_overview, add_preemption_tables, add_topology_domain_tables
 from ganger.domain.describing.figures import (
     Attempt,
     Eviction,
@@ -56,7 +56,7 @@ def render_why(
     """Format `explanation` with the details of `level`. `searched`: remedies were searched for."""
     page = TextLines(screen)
     if level == 0:
-        _add_level_0_answer(page, explanation)
+        _add_headline_only_answer(page, explanation)
     else:
         _add_answer_and_details(page, explanation, level, searched=searched)
     usual = page.scale_line_count(MAX_ANSWER_LINES)
@@ -64,38 +64,38 @@ def render_why(
         whole, left_out = page, 0
         for budget in LINE_BUDGETS:
             page = TextLines(screen)
-            left_out = _add_answer(page, explanation, budget, searched=searched)
+            left_out = _add_causes_and_remedies(page, explanation, budget, searched=searched)
             if len(page.lines) < usual:
                 break
         if page.lines != [line for line in whole.lines if line.plain]:
             changes = f"{count_noun(left_out, 'more change')} that would help, and " if left_out else ""
-            page.add_fact("More", (f"--level 2 shows {changes}all details", FAINT))
+            page.add_field_if_set("More", (f"--level 2 shows {changes}all details", FAINT))
     text = page.text()
     text.rstrip()
     return text
 
 
-def _add_level_0_answer(page: TextLines, answer: Explanation) -> None:
+def _add_headline_only_answer(page: TextLines, answer: Explanation) -> None:
     """Add the headline. For a Pod or a group, also its scheduler's message, or why it does not run."""
     add_headline(page, answer)
     if answer.job is None and answer.placed and waits_or_may_not_run(answer):
-        page.add_fact("Because", answer.findings[0].details)
+        page.add_field_if_set("Because", answer.findings[0].details)
     elif answer.job is None:
         _add_scheduler_message(page, answer)
     for gap in answer.not_watched or ():
-        page.add_fact("Out of date?", gap)
+        page.add_field_if_set("Out of date?", gap)
 
 
 def _add_scheduler_message(page: TextLines, answer: Explanation) -> None:
     """Add the message of the scheduler, which is a quote, or else the note."""
     is_quote = bool(answer.summary) and page.screen.is_pipe
-    page.add_beside(Text("  "), Text(answer.summary or answer.note), wraps=not is_quote)
+    page.add_with_prefix(Text("  "), Text(answer.summary or answer.note), wraps=not is_quote)
 
 
-def _add_answer(
+def _add_causes_and_remedies(
     page: TextLines, answer: Explanation, budget: LineBudget | None, *, searched: bool, exact: bool = False
 ) -> int:
-    """Add what precedes the details; uncut without a `budget`. Return how many remedies are left out."""
+    """Add the headline, causes, quotes and remedies within `budget`. Return the omitted remedy count."""
     is_whole = budget is None
     in_doubt, most = waits_or_may_not_run(answer), None if is_whole else page.scale_line_count(2)
     add_headline(page, answer)
@@ -103,15 +103,17 @@ def _add_answer(
         _add_scheduler_message(page, answer)
     counts = "Pods", format_pod_counts(answer)
     if answer.job is None and answer.quorum is not None and not (is_whole or answer.placed):
-        counts = _member_counts_fact(answer.quorum)
+        counts = _member_counts_label_and_text(answer.quorum)
     add_causes(page, answer, counts, budget)
     if in_doubt:
-        add_quotes(page, answer if is_whole else answer.before or answer, budget, exact=exact)
+        add_quoted_messages(page, answer if is_whole else answer.before or answer, budget, exact=exact)
     if in_doubt and answer.verdict is VerdictKind.DELETED and not is_whole:
-        page.add_passage("Now", wrap_lines(answer.note, page.fact_width, most))
+        page.add_labelled_lines("Now", wrap_lines(answer.note, page.fact_width, most))
     if answer.evicted is not None and not is_whole:
-        page.add_labelled(*_eviction_fact(answer, answer.evicted, exact=False))
-    page.add_passage("Out of date?", wrap_lines("; ".join(answer.not_watched or ()), page.fact_width, most))
+        page.add_labelled(*_eviction_label_and_text(answer, answer.evicted, exact=False))
+    page.add_labelled_lines(
+        "Out of date?", wrap_lines("; ".join(answer.not_watched or ()), page.fact_width, most)
+    )
     if not in_doubt or answer.verdict is VerdictKind.DELETED:
         return 0
     return add_remedies(
@@ -120,28 +122,28 @@ def _add_answer(
 
 
 def _add_answer_and_details(page: TextLines, answer: Explanation, level: int, *, searched: bool) -> None:
-    _add_answer(page, answer, None, searched=searched, exact=level > 1)
+    _add_causes_and_remedies(page, answer, None, searched=searched, exact=level > 1)
     page.add_blank_line()
     if level > 1 or answer.job is None or waits_or_may_not_run(answer):
-        _add_details(page, answer, past=False, exact=level > 1)
+        _add_detail_sections(page, answer, past=False, exact=level > 1)
     if (before := answer.before) is not None:
         then = TextLines(page.screen, indent=2)
         then.add_line((before.object.title, LABEL), f" was {before.verdict} at position {before.at.position}")
         if waits_or_may_not_run(before):
-            add_quotes(then, before, None, exact=level > 1)
+            add_quoted_messages(then, before, None, exact=level > 1)
         else:
             _add_scheduler_message(then, before)
         then.add_blank_line()
-        _add_details(then, before, past=True, exact=level > 1)
+        _add_detail_sections(then, before, past=True, exact=level > 1)
         page.add_blank_line()
         page.extend(then)
 
 
-def _add_details(page: TextLines, answer: Explanation, *, past: bool, exact: bool) -> None:
-    """Add the details, with `exact` times or with ages."""
+def _add_detail_sections(page: TextLines, answer: Explanation, *, past: bool, exact: bool) -> None:
+    """Add the status, why Pods do not fit, and the nodes; with `exact` times instead of ages."""
     if answer.job is None and not waits_or_may_not_run(answer):
-        page.add_fact("Then" if past else "Now", answer.note if answer.summary else "")
-    _add_status_facts(page, answer, past=past, exact=exact)
+        page.add_field_if_set("Then" if past else "Now", answer.note if answer.summary else "")
+    _add_queue_and_wait_status(page, answer, past=past, exact=exact)
     _add_no_fit_details(page, answer)
     _add_bound_pods(page, answer)
     _add_capacity_table(page, answer)
@@ -150,48 +152,48 @@ def _add_details(page: TextLines, answer: Explanation, *, past: bool, exact: boo
 # Status
 
 
-def _add_status_facts(page: TextLines, explanation: Explanation, *, past: bool, exact: bool) -> None:
+def _add_queue_and_wait_status(page: TextLines, explanation: Explanation, *, past: bool, exact: bool) -> None:
     in_doubt = waits_or_may_not_run(explanation)
     if (cause := explanation.cause) is not None and (explanation.tree is not None or len(cause.path) > 1):
         names = " > ".join(subject.rpartition("/")[2] for subject in cause.path)
-        page.add_fact("Decided by" if explanation.hold is None else "Gated by", names)
+        page.add_field_if_set("Decided by" if explanation.hold is None else "Gated by", names)
     if (
         in_doubt
         and not explanation.placed
         and (past or explanation.note not in headline_of(explanation).clauses)
     ):
-        page.add_fact("Then" if past else "Now", explanation.note)
+        page.add_field_if_set("Then" if past else "Now", explanation.note)
     if explanation.entity is not None and explanation.entity != explanation.object.subject:
         queued = format_subject(explanation.entity), describe_wait_time_and_attempts(explanation, exact=exact)
-        page.add_fact("Queued as", ", ".join(filter(None, queued)))
+        page.add_field_if_set("Queued as", ", ".join(filter(None, queued)))
     else:
-        page.add_fact("Waits", describe_wait_time_and_attempts(explanation, exact=exact))
-    page.add_passage("Used by", resource_user_lines(explanation, exact=exact))
-    page.add_fact("Overtaken by", describe_overtakers(explanation, exact=exact))
+        page.add_field_if_set("Waits", describe_wait_time_and_attempts(explanation, exact=exact))
+    page.add_labelled_lines("Used by", resource_user_lines(explanation, exact=exact))
+    page.add_field_if_set("Overtaken by", describe_overtakers(explanation, exact=exact))
     if explanation.quorum is not None and not explanation.all_ended and not (in_doubt and explanation.placed):
-        page.add_fact("Missing", join_truncated(explanation.quorum.missing))
-        page.add_fact(*_member_counts_fact(explanation.quorum))
+        page.add_field_if_set("Missing", join_truncated(explanation.quorum.missing))
+        page.add_field_if_set(*_member_counts_label_and_text(explanation.quorum))
     if explanation.line is not None:
-        _add_entities_ahead(page, explanation.line)
+        _add_jobs_ahead_in_queue(page, explanation.line)
     if explanation.lane != "unschedulable":  # there the note is more precise
-        page.add_fact("Tried when", describe_retry_triggers(explanation.woken_by))
+        page.add_field_if_set("Tried when", describe_retry_triggers(explanation.woken_by))
     if explanation.attempt is not None and explanation.before is None:
-        page.add_fact("Attempt", *_attempt_cells(explanation, explanation.attempt, exact=exact))
-    page.add_fact("No details", explanation.not_repeated or "")
+        page.add_field_if_set("Attempt", *_attempt_cells(explanation, explanation.attempt, exact=exact))
+    page.add_field_if_set("No details", explanation.not_repeated or "")
     if explanation.evicted is not None:
-        page.add_fact(*_eviction_fact(explanation, explanation.evicted, exact=exact))
+        page.add_field_if_set(*_eviction_label_and_text(explanation, explanation.evicted, exact=exact))
         if explanation.evicted.message:
             page.add_quote("", "", explanation.evicted.message)
-        page.add_fact("", explanation.evicted.because)
+        page.add_field_if_set("", explanation.evicted.because)
     if explanation.since is not None and explanation.verdict is not VerdictKind.DELETED:
         scheduled = explanation.object.kind in ("Pod", "PodGroup", "CompositePodGroup")
-        page.add_fact(
+        page.add_field_if_set(
             "Since" if scheduled else "Created",
             format_past_time(explanation, explanation.since, exact=exact).removeprefix("at "),
         )
 
 
-def _eviction_fact(answer: Explanation, evicted: Eviction, *, exact: bool) -> tuple[str, str]:
+def _eviction_label_and_text(answer: Explanation, evicted: Eviction, *, exact: bool) -> tuple[str, str]:
     by, at = format_subject(evicted.by), format_past_time(answer, evicted.time, exact=exact)
     if evicted.released:
         return "Released", f"for {by} {at}: its gang stayed below its minimum"
@@ -199,8 +201,7 @@ def _eviction_fact(answer: Explanation, evicted: Eviction, *, exact: bool) -> tu
     return "Preempted", f"{pod}by {by} {at}, attempt at position {evicted.attempt_position}"
 
 
-def _member_counts_fact(quorum: Quorum) -> tuple[str, str]:
-    """A label, and how many members a group has, how many it needs, and how many run or fit."""
+def _member_counts_label_and_text(quorum: Quorum) -> tuple[str, str]:
     created = _describe_created_members(quorum)
     if quorum.ready is not UNSET:
         return "Groups", f"{created}, {quorum.ready} ready, {quorum.on_nodes}"
@@ -215,10 +216,10 @@ def _describe_created_members(quorum: Quorum) -> str:
     return f"{quorum.created} of {quorum.min_count} created"
 
 
-def _add_entities_ahead(page: TextLines, position: QueuePlace) -> None:
+def _add_jobs_ahead_in_queue(page: TextLines, position: QueuePlace) -> None:
     if not position.ahead:
         return
-    page.add_fact("Ahead", detail_lines.queue_position_text(position))
+    page.add_field_if_set("Ahead", detail_lines.queue_position_text(position))
     rows: list[list[Cell]] = [[format_subject(each.entity), (each.because, FAINT)] for each in position.ahead]
     add_table(page, (), rows, align="<~", indent=4)
     if position.place - 1 > len(rows):
@@ -238,20 +239,20 @@ def _attempt_cells(answer: Explanation, attempt: Attempt, *, exact: bool) -> tup
 
 def _add_no_fit_details(page: TextLines, explanation: Explanation) -> None:
     if explanation.preemption is not None and explanation.preemption.outcome not in explanation.summary:
-        page.add_fact("Preemption", explanation.preemption.outcome)
+        page.add_field_if_set("Preemption", explanation.preemption.outcome)
     if explanation.preemption is not None:
-        page.add_fact("Victims", join_truncated(explanation.preemption.victims))
+        page.add_field_if_set("Victims", join_truncated(explanation.preemption.victims))
     if explanation.lean and not any(change.kind == "configure" for change in explanation.would_help):
-        page.add_fact("Would start", detail_lines.LEAN)
-    page.add_fact("Proof", detail_lines.describe_infeasibility(explanation))
+        page.add_field_if_set("Would start", detail_lines.LEAN)
+    page.add_field_if_set("Proof", detail_lines.describe_infeasibility(explanation))
     if explanation.missed:
         spots = join_truncated(tuple(f"{spot.pod} on {spot.node}" for spot in explanation.missed))
-        page.add_fact("Missed", detail_lines.MISSED)
-        page.add_fact("", spots)
+        page.add_field_if_set("Missed", detail_lines.MISSED)
+        page.add_field_if_set("", spots)
     if explanation.tree is not None:
         page.add_blank_line()
         target = explanation.group or explanation.object.subject
-        add_tree(
+        add_group_tree_table(
             page,
             explanation.tree,
             path=() if explanation.cause is None else explanation.cause.path,
@@ -260,14 +261,14 @@ def _add_no_fit_details(page: TextLines, explanation: Explanation) -> None:
     printed = "\n".join(
         (explanation.summary, *(each.message for each in agreement_text_by_quote(explanation)))
     )
-    for shape in _shapes_to_print(explanation):
+    for shape in _refused_pod_shapes_to_print(explanation):
         page.add_blank_line()
-        _add_pod_shape(page, shape, printed=printed, fitted=len(explanation.fitted))
+        _add_why_pods_do_not_fit(page, shape, printed=printed, fitted=len(explanation.fitted))
     if explanation.fitted or explanation.untried:
         page.add_blank_line()
-        page.add_fact("Fit", _count_and_names_text(explanation.fitted))
-        page.add_fact("Not tried", _count_and_names_text(explanation.untried))
-    add_placements(page, explanation.placements)
+        page.add_field_if_set("Fit", _count_and_names_text(explanation.fitted))
+        page.add_field_if_set("Not tried", _count_and_names_text(explanation.untried))
+    add_topology_domain_tables(page, explanation.placements)
     for look in explanation.looks:
         add_node_overview(page, look)
     for preemption in (
@@ -275,10 +276,10 @@ def _add_no_fit_details(page: TextLines, explanation: Explanation) -> None:
         None if explanation.evicted is None else explanation.evicted.preemption,
     ):
         if preemption is not None:
-            add_preemption(page, preemption)
+            add_preemption_tables(page, preemption)
 
 
-def _shapes_to_print(explanation: Explanation) -> tuple[Shape, ...]:
+def _refused_pod_shapes_to_print(explanation: Explanation) -> tuple[Shape, ...]:
     """Return all Pod shapes; in a tree of groups only those of the cause."""
     if explanation.cause is None or explanation.tree is None:
         return explanation.shapes
@@ -289,12 +290,12 @@ def _count_and_names_text(names: tuple[str, ...]) -> str:
     return f"{len(names)}: {join_truncated(names)}" if len(names) > 1 else join_truncated(names)
 
 
-def _add_pod_shape(page: TextLines, shape: Shape, *, printed: str, fitted: int) -> None:
-    """Add why the Pods of one shape do not fit. Omit their message if its counts were `printed` already."""
+def _add_why_pods_do_not_fit(page: TextLines, shape: Shape, *, printed: str, fitted: int) -> None:
+    """Add why a set of equal Pods does not fit. Omit their message if it was `printed` already."""
     pods = f": {join_truncated(shape.pods)}" if len(shape.pods) > 1 else ""
     page.add_line("  ", (detail_lines.no_fit_line(shape, join_truncated(shape.pods)), LABEL), pods)
     if shape.message.partition(". ")[0] not in printed:
-        page.add_beside(Text("    "), Text(shape.message), wraps=not page.screen.is_pipe)
+        page.add_with_prefix(Text("    "), Text(shape.message), wraps=not page.screen.is_pipe)
     for obstacle in shape.obstacles:
         page.add_line("    ", obstacle)
     if shape.nodes:
@@ -308,7 +309,7 @@ def _add_pod_shape(page: TextLines, shape: Shape, *, printed: str, fitted: int) 
         heads = ["requested", "resource", "free on best node", f"free in {shape.where or 'cluster'}"]
         if elsewhere := any(figures.free_elsewhere is not UNSET for figures in shape.resources):
             heads.append("free on nodes it may not use")
-        scarce_first = sorted(shape.resources, key=lambda figures: not _is_scarce(figures))
+        scarce_first = sorted(shape.resources, key=lambda figures: not _no_node_has_enough(figures))
         rows = [_resource_row(figures, elsewhere=elsewhere) for figures in scarce_first]
         add_table(page, heads, rows, align="><>>>"[: len(heads)], indent=4)
 
@@ -323,12 +324,11 @@ def _resource_row(figures: Figures, *, elsewhere: bool) -> list[Cell]:
     others = "0" if figures.free_elsewhere is UNSET else figures.free_elsewhere
     quantities = (figures.asked, figures.free_on_best_node, figures.free_in_cluster, others)
     asked, best, in_cluster, others = (readable_quantity(figures.name, each) for each in quantities)
-    on_best: Cell = (best, SHORTAGE_STYLE) if _is_scarce(figures) else best
+    on_best: Cell = (best, SHORTAGE_STYLE) if _no_node_has_enough(figures) else best
     return [asked, figures.name, on_best, in_cluster, *([others] if elsewhere else [])]
 
 
-def _is_scarce(figures: Figures) -> bool:
-    """Whether no node has enough of the resource for one Pod."""
+def _no_node_has_enough(figures: Figures) -> bool:
     return parse_quantity(figures.free_on_best_node) < parse_quantity(figures.asked)
 
 
@@ -338,7 +338,7 @@ def _is_scarce(figures: Figures) -> bool:
 def _add_bound_pods(page: TextLines, explanation: Explanation) -> None:
     if explanation.object.kind == "Node":
         for place in explanation.bound:
-            page.add_fact("Pods", _count_and_names_text(place.pods))
+            page.add_field_if_set("Pods", _count_and_names_text(place.pods))
     elif explanation.object.kind in ("PodGroup", "CompositePodGroup") and explanation.bound:
         page.add_blank_line()
         page.add_line("  ", ("On nodes", LABEL))

@@ -24,8 +24,8 @@ from ganger.why.answer.detail_lines import (
 )
 
 
-def add_placements(page: TextLines, placements: Sequence[Placement]) -> None:
-    """Add the topology domains in which groups do not fit."""
+def add_topology_domain_tables(page: TextLines, placements: Sequence[Placement]) -> None:
+    """Add a table for each group, with the topology domains in which it does not fit."""
     by_group: dict[str, list[Placement]] = {}
     for each in placements:
         by_group.setdefault(each.group, []).append(each)
@@ -34,10 +34,10 @@ def add_placements(page: TextLines, placements: Sequence[Placement]) -> None:
         result = f": {len(domains)} domains of {domains[0].key}, the group fits in none"
         page.add_line("  ", (format_subject(group), LABEL), result)
         headers = ("domain", "nodes", "fit", "free", "needed", "why")
-        add_table(page, headers, list(map(_placement_row, domains)), align="<>>>>~", indent=4)
+        add_table(page, headers, list(map(_topology_domain_row, domains)), align="<>>>>~", indent=4)
 
 
-def _placement_row(each: Placement) -> list[Cell]:
+def _topology_domain_row(each: Placement) -> list[Cell]:
     free, asked = (
         readable_quantity(each.resource, amount) if each.resource and amount else ""
         for amount in (each.free, each.asked)
@@ -100,13 +100,15 @@ def _node_verdict_row(each: NodeVerdict, plugins: Sequence[str]) -> list[Cell]:
     return [each.node, *free, *points, format_filter_verdict(each.verdict)]
 
 
-def add_preemption(page: TextLines, preemption: Preemption) -> None:
+def add_preemption_tables(page: TextLines, preemption: Preemption) -> None:
     """Add the candidates for preemption, most important first, and the candidate nodes of a single Pod."""
     if preemption.units:
         page.add_blank_line()
         page.add_line("  ", ("Candidates for preemption", LABEL), ", most important first")
         headers: Sequence[str] = ("", "unit", "priority", "Pods", "nodes", "result")
-        add_table(page, headers, list(map(_disruption_unit_row, preemption.units)), align=">~>>~~", indent=4)
+        add_table(
+            page, headers, list(map(_preemption_victim_row, preemption.units)), align=">~>>~~", indent=4
+        )
     if preemption.candidates:
         page.add_blank_line()
         page.add_line("  ", ("Candidate nodes for preemption", LABEL), ", best first")
@@ -116,7 +118,7 @@ def add_preemption(page: TextLines, preemption: Preemption) -> None:
         )
 
 
-def _disruption_unit_row(unit: EvictedUnit) -> list[Cell]:
+def _preemption_victim_row(unit: EvictedUnit) -> list[Cell]:
     return [
         str(unit.order),
         format_subject(unit.unit),

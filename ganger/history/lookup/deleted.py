@@ -98,7 +98,7 @@ def position_before_deletion(log: EventLog, kind: Kind, key: str, last: int) -> 
     return min((each.position - 1 for each in together), default=last)
 
 
-def job_deletion_event(log: EventLog, job: Ref, until: int) -> StoredEvent | None:
+def first_job_deletion_event(log: EventLog, job: Ref, until: int) -> StoredEvent | None:
     """The event with which the deletion of `job` began; None if the log has no earlier state of it."""
     began = None
     for stored in log.history(job.subject, until=until, newest_first=True):
@@ -122,5 +122,4 @@ def _ends_or_terminates_pod(stored: StoredEvent) -> bool:
 
 
 def has_deletion_timestamp(payload: PodAdded | PodUpdated) -> bool:
-    """Whether this event has the manifest of a Pod which is being deleted."""
     return payload.object is not UNSET and read_pod(payload.object).metadata.deletion_timestamp is not None

@@ -29,7 +29,7 @@ class FoundObject(NamedTuple):
         return f"{self.kind.name}/{self.key}"
 
 
-def resolve_key(cluster: Cluster, state: State, kind: Kind, name: str, namespace: str) -> str:
+def key_with_namespace_fallback(cluster: Cluster, state: State, kind: Kind, name: str, namespace: str) -> str:
     """Return the key in `namespace`; if it never had this name, the key in the only other one with it."""
     key = kind.key_of(namespace, name)
     others = namespaces_with_name(state, kind, name)
@@ -39,7 +39,6 @@ def resolve_key(cluster: Cluster, state: State, kind: Kind, name: str, namespace
 
 
 def namespaces_with_name(state: State, kind: Kind, name: str) -> list[str]:
-    """The namespaces that have an object of this kind and name, sorted."""
     if not kind.namespaced:
         return []
     keys = (key.partition("/") for key in visible_records_of(state, kind.name))
@@ -51,37 +50,36 @@ def not_found_with_hint(state: State, kind: Kind, key: str) -> NotFound:
     name = key.rpartition("/")[2]
     elsewhere = namespaces_with_name(state, kind, name)
     error = not_found_error(kind, name)
-    hint = f"; {found_in_clause(elsewhere)}" if elsewhere else ""
+    hint = f"; {found_in_namespaces_text(elsewhere)}" if elsewhere else ""
     return NotFound(f"{error}{hint}", name=name, group=kind.group, kind=kind.plural)
 
 
-def found_in_clause(namespaces: Sequence[str]) -> str:
-    """Format as `found in namespaces a, b`, with at most three names."""
+def found_in_namespaces_text(namespaces: Sequence[str]) -> str:
     return f"found in {by_count(len(namespaces), 'namespace', 'namespaces')} {', '.join(namespaces[:3])}"
 
 
 def gangs_of_workload(cluster: Cluster, state: State, key: str) -> list[str]:
-    """The keys of the PodGroups that ganger has made of a Workload of 1.35, those that wait first."""
+    """Return the keys of the PodGroups derived from a Kubernetes 1.35 Workload, pending ones first."""
     namespace, _, name = key.partition("/")
-    made = [
+    gang_keys = [
         group.key
         for group in state.groups.values()
         if group.alpha is not None
         and (group.alpha.version, group.namespace) == (V1ALPHA1, namespace)
         and cluster.manifest_at(group.manifest)["spec"].get("workloadRef", {}).get("workloadName") == name
     ]
-    return sorted(made, key=lambda each: (not state.members_of(each).pending, each))
+    return sorted(gang_keys, key=lambda each: (not state.members_of(each).pending, each))
 
 
-def groups_above(state: State, found: FoundObject) -> set[str]:
+def ancestor_group_subjects(state: State, match: FoundObject) -> set[str]:
     """The groups that an object is in, as `Kind/namespace/name`."""
-    if found.kind is NODE:
+    if match.kind is NODE:
         return set()
-    key = state.pods[found.key].group if found.kind is POD else found.key
+    key = state.pods[match.key].group if match.kind is POD else match.key
     if key is None:
         return set()
-    chain = state.forest.ancestor_chain(POD_GROUP.name if found.kind is POD else found.kind.name, key)
-    return {group.subject for group in chain.groups[found.kind is not POD :]}
+    chain = state.forest.ancestor_chain(POD_GROUP.name if match.kind is POD else match.kind.name, key)
+    return {group.subject for group in chain.groups[match.kind is not POD :]}
 
 
 def ambiguous_name_error(text: str, found: Sequence[FoundObject]) -> NotFound:

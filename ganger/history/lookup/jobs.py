@@ -1,4 +1,4 @@
-"""The jobs of a State: all of them, the one that has made a Pod, and those with a name."""
+"""Lists the jobs of a State, and finds the job that owns a Pod or a group."""
 
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.objects import Group, Pod
@@ -9,7 +9,9 @@ from ganger.domain.workloads.jobs.ownership import namespaces_in, ownership_inde
 from ganger.worker.cluster import Cluster
 
 
-def job_of(cluster: Cluster, state: State, record: Pod | Group, makers: OwnerLookup | None = None) -> Ref:
+def top_level_job_of(
+    cluster: Cluster, state: State, record: Pod | Group, makers: OwnerLookup | None = None
+) -> Ref:
     """The highest owner of `record`; without one, the root of its groups, or else the Pod itself.
 
     A group without an owner belongs to the job that has made all of its Pods. A copy of the cluster needs
@@ -38,10 +40,10 @@ def job_of(cluster: Cluster, state: State, record: Pod | Group, makers: OwnerLoo
 
 def all_jobs(cluster: Cluster, state: State, namespace: str | None) -> list[Ref]:
     """Return the jobs of all Pods and groups, and the jobs that have none, sorted by key."""
-    found: set[Ref] = set()
+    jobs: set[Ref] = set()
     for place in namespaces_in(state) if namespace is None else [namespace]:
         ownership = ownership_index_for(state, OwnerLookup.for_cluster(cluster), place)
-        found.update(ref for ref, node in ownership.jobs.items() if node.parent is None)
+        jobs.update(ref for ref, node in ownership.jobs.items() if node.parent is None)
         unowned = (each for each in pods_and_groups_in(state, place) if each.subject not in ownership.node_of)
-        found.update(job_of(cluster, state, each) for each in unowned)
-    return sorted(found, key=lambda ref: (ref.namespace, ref.name, ref.kind))
+        jobs.update(top_level_job_of(cluster, state, each) for each in unowned)
+    return sorted(jobs, key=lambda ref: (ref.namespace, ref.name, ref.kind))

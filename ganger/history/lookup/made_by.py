@@ -13,13 +13,13 @@ from ganger.domain.workloads.jobs.job_view import root_group_of
 from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.domain.workloads.jobs.owners import KIND_WORDS, OwnerMetadata, normalize_kind
 from ganger.history.lookup.deleted import DeletedObject, find_deleted_by_name
-from ganger.history.lookup.find import FoundObject, ambiguous_name_error, found_in_clause
+from ganger.history.lookup.find import FoundObject, ambiguous_name_error, found_in_namespaces_text
 from ganger.worker.cluster import Cluster
 
 _MAX_DELETED_PODS: Final = 100
 
 
-def find_made_by_workload(
+def find_gangs_and_pods_of_job(
     cluster: Cluster, state: State, workload: str, name: str, namespace: str, *, only: bool = False
 ) -> list[FoundObject]:
     """The gangs and single Pods of a workload, those that wait first: of a Pod in a group, the whole gang.
@@ -30,29 +30,31 @@ def find_made_by_workload(
     no others are left.
     """
     kind = normalize_kind(workload)
-    asked = f"{kind}/{name}"
+    job_name = f"{kind}/{name}"
     records: list[Pod | Group] = [*state.composites.values(), *state.groups.values(), *state.pods.values()]
     near = [each for each in records if each.namespace == namespace]
     owned = _filter_by_workload(cluster, near, kind, name)
     if not owned:
-        if gone := _deleted_of_workload(cluster, state, kind, name, namespace):
+        if gone := _find_deleted_gangs_of_job(cluster, state, kind, name, namespace):
             return gone
         elsewhere = _filter_by_workload(cluster, records, kind, name)
         namespaces = sorted({each.namespace for each in elsewhere})
-        if not (only or namespaces) and (gone := _deleted_of_workload(cluster, state, kind, name, None)):
+        if not (only or namespaces) and (
+            gone := _find_deleted_gangs_of_job(cluster, state, kind, name, None)
+        ):
             return gone
         if only or len(namespaces) != 1:
             if not namespaces and kind not in _known_workload_kinds(cluster, records):
                 kind_named(workload)
-            text = f"no Pod and no PodGroup in namespace {namespace} belongs to {asked}"
+            text = f"no Pod and no PodGroup in namespace {namespace} belongs to {job_name}"
             hint = (
-                found_in_clause(namespaces)
+                found_in_namespaces_text(namespaces)
                 if namespaces
                 else _similar_workloads_hint(cluster, records, kind, name)
             )
             raise NotFound(f"{text}; {hint}" if hint else text, name=name, kind=workload)
         owned = elsewhere
-    return [FoundObject(each_kind, key, asked) for each_kind, key in root_entities_of(state, owned)]
+    return [FoundObject(each_kind, key, job_name) for each_kind, key in root_groups_or_pods_of(state, owned)]
 
 
 def deleted_pods_of(cluster: Cluster, state: State, name: str, namespace: str) -> list[DeletedObject]:
@@ -61,7 +63,7 @@ def deleted_pods_of(cluster: Cluster, state: State, name: str, namespace: str) -
     return [each for each in gone if OwnerMetadata.from_metadata(each.metadata).has_job_named(name)]
 
 
-def find_by_owner_name(cluster: Cluster, state: State, part: str) -> list[FoundObject]:
+def find_by_partial_owner_name(cluster: Cluster, state: State, part: str) -> list[FoundObject]:
     """The gangs and single Pods of the workloads with `part` in their name, which may follow `namespace/`."""
     records: list[Pod | Group] = [*state.composites.values(), *state.groups.values(), *state.pods.values()]
     found: dict[FoundObject, None] = {}
@@ -97,12 +99,12 @@ def _similar_workloads_hint(cluster: Cluster, records: Sequence[Pod | Group], ki
     return f"similar: {', '.join(f'{kind}/{each}' for each in similar)}" if similar else ""
 
 
-def _deleted_of_workload(
+def _find_deleted_gangs_of_job(
     cluster: Cluster, state: State, kind: str, name: str, namespace: str | None
 ) -> list[FoundObject]:
     """The deleted gangs and single Pods of a workload. Only those which are named after it are found."""
     gone = find_deleted_by_name(cluster, state, name, namespace)
-    return deleted_gangs(
+    return deleted_gangs_and_lone_pods(
         [
             each
             for each in gone
@@ -112,8 +114,8 @@ def _deleted_of_workload(
     )
 
 
-def deleted_gangs(gone: Sequence[DeletedObject], asked: str) -> list[FoundObject]:
-    """Replace members in `gone` by their groups, unstarted first. Raises NotFound for several namespaces."""
+def deleted_gangs_and_lone_pods(gone: Sequence[DeletedObject], asked: str) -> list[FoundObject]:
+    """Return deleted objects with members replaced by their group. Raises NotFound for several namespaces."""
     wholes = (
         FoundObject(POD_GROUP if each.group else each.kind, each.group or each.key, asked)
         for each in sorted(gone, key=lambda each: each.started)
@@ -127,7 +129,6 @@ def deleted_gangs(gone: Sequence[DeletedObject], asked: str) -> list[FoundObject
 def _filter_by_workload(
     cluster: Cluster, records: Sequence[Pod | Group], kind: str, name: str
 ) -> list[Pod | Group]:
-    """Return those of `records` that the workload `kind/name` has made."""
     return [
         record
         for record, each in OwnerLookup.for_cluster(cluster).pair_with_owners(records)
@@ -135,14 +136,14 @@ def _filter_by_workload(
     ]
 
 
-def root_entities_of(state: State, records: Iterable[Pod | Group]) -> list[tuple[Kind, str]]:
+def root_groups_or_pods_of(state: State, records: Iterable[Pod | Group]) -> list[tuple[Kind, str]]:
     """Return the root group of each record, or the Pod itself if it has none; waiting ones first."""
-    found: dict[tuple[Kind, str], bool] = {}
+    is_waiting: dict[tuple[Kind, str], bool] = {}
     for record in records:
         kind, key = _root_kind_and_key(state, record)
         waits = record.node is None and not record.terminal if isinstance(record, Pod) else False
-        found[kind, key] = found.get((kind, key), False) or waits
-    return sorted(found, key=lambda each: not found[each])
+        is_waiting[kind, key] = is_waiting.get((kind, key), False) or waits
+    return sorted(is_waiting, key=lambda each: not is_waiting[each])
 
 
 def _root_kind_and_key(state: State, record: Pod | Group) -> tuple[Kind, str]:

@@ -1,6 +1,6 @@
 """Finds a job by its name or by a part of it, also if it has no Pods or is deleted.
 
-Where no job is known as such, the answer is a Pod or a group, as `find_made_by_workload` and
+Where no job is known as such, the answer is a Pod or a group, as `find_gangs_and_pods_of_job` and
 `find_by_partial_name` find them.
 """
 
@@ -9,7 +9,7 @@ from difflib import get_close_matches
 from itertools import islice
 from typing import TypeAlias
 
-from ganger.advising.unread_kinds import find_forbidden_kind, missing_rbac_rule
+from ganger.advising.unread_kinds import describe_missing_rbac_rule, find_forbidden_kind
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import kind_named
@@ -27,10 +27,10 @@ from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.read_kinds.objects import is_kind_read
 from ganger.domain.workloads.undeclared_kinds import job_kinds_in
 from ganger.history.lookup.deleted import MAX_DELETED
-from ganger.history.lookup.find import MAX_CANDIDATES, FoundObject, format_job_list, found_in_clause
-from ganger.history.lookup.jobs import job_of
-from ganger.history.lookup.made_by import find_made_by_workload, is_workload_kind
-from ganger.history.lookup.named_like import find_by_partial_name
+from ganger.history.lookup.find import MAX_CANDIDATES, FoundObject, format_job_list, found_in_namespaces_text
+from ganger.history.lookup.jobs import top_level_job_of
+from ganger.history.lookup.made_by import find_gangs_and_pods_of_job, is_workload_kind
+from ganger.history.lookup.partial_names import find_by_partial_name
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 
@@ -39,7 +39,7 @@ NameMatch: TypeAlias = Ref | list[FoundObject]
 
 
 class JobFinder:
-    """Searches `state`: first `namespace`, then the others, unless `only` is set. Raises NotFound."""
+    """Finds jobs by name: first in `namespace`, then elsewhere unless `only`. Raises NotFound."""
 
     def __init__(self, cluster: Cluster, state: State, namespace: str, *, only: bool) -> None:
         self._cluster, self._state, self._namespace, self._only = cluster, state, namespace, only
@@ -55,15 +55,15 @@ class JobFinder:
         ):
             return found[0]
         try:
-            return self._prefer_common_job(
-                find_made_by_workload(self._cluster, self._state, kind, name, self._namespace, only=True)
+            return self._common_job_or_objects(
+                find_gangs_and_pods_of_job(self._cluster, self._state, kind, name, self._namespace, only=True)
             )
         except NotFound:
             if not self._only and len(found := self._find_in_all_namespaces(word, name)) == 1:
                 return found[0]
         try:
-            return self._prefer_common_job(
-                find_made_by_workload(
+            return self._common_job_or_objects(
+                find_gangs_and_pods_of_job(
                     self._cluster, self._state, kind, name, self._namespace, only=self._only
                 )
             )
@@ -71,11 +71,13 @@ class JobFinder:
             if not self._only and len(found := self._deleted_jobs(name, word, None)) == 1:
                 return found[0]
             raise (
-                self._missing_rights_error(kind, name) or self._not_found_error(kind, name) or error
+                self._find_missing_rbac_error(kind, name)
+                or self._not_found_error_or_none(kind, name)
+                or error
             ) from None
 
     def find_in_namespace(self, kind: str, name: str) -> NameMatch:
-        """Like `find_of_kind`, but the error reveals nothing about other namespaces."""
+        """Find the job `kind/name`. The error reveals nothing about other namespaces."""
         try:
             return self.find_of_kind(kind, name)
         except NotFound:
@@ -89,7 +91,7 @@ class JobFinder:
 
         The exact name of a Pod or a group counts before that of a job whose object was not read.
         """
-        exact = self._outermost_matches(self._namespace, lambda name: name == text)
+        exact = self._top_level_jobs_matching(self._namespace, lambda name: name == text)
         read = [node.ref for node in exact if node.read is not None]
         is_taken = any(record.name == text for record in pods_and_groups_in(self._state, self._namespace))
         if not (read or is_taken):
@@ -97,41 +99,43 @@ class JobFinder:
         if read:
             return _require_single_job(text, read)
         try:
-            found = find_by_partial_name(self._cluster, self._state, text, self._namespace, only=self._only)
+            matches = find_by_partial_name(self._cluster, self._state, text, self._namespace, only=self._only)
         except NotFound:
-            if not (jobs := self._jobs_containing(text)):
+            if not (jobs := self._jobs_with_text_in_name(text)):
                 raise
             others = (
                 each for each in pods_and_groups_in(self._state, jobs[0].namespace) if text in each.name
             )
-            if len(jobs) == 1 and any(job_of(self._cluster, self._state, each) != jobs[0] for each in others):
+            if len(jobs) == 1 and any(
+                top_level_job_of(self._cluster, self._state, each) != jobs[0] for each in others
+            ):
                 raise
             return _require_single_job(text, jobs)
-        return found if is_taken else self._prefer_matching_job(found, text)
+        return matches if is_taken else self._better_job_or_objects(matches, text)
 
-    def _prefer_matching_job(self, found: list[FoundObject], text: str) -> NameMatch:
-        """Return a job that matches `text` better than `found`: their owner, or a nearer one."""
-        place = Ref.parse(found[0].subject)
+    def _better_job_or_objects(self, matches: list[FoundObject], text: str) -> NameMatch:
+        """Return a job that matches `text` better than `matches`: their owner, or a nearer one."""
+        place = Ref.parse(matches[0].subject)
         if place.name == text and place.namespace in ("", self._namespace):
-            return found
-        record = self._pod_or_group_of(found[0])
-        own = None if record is None else job_of(self._cluster, self._state, record)
+            return matches
+        record = self._pod_or_group_of(matches[0])
+        owner = None if record is None else top_level_job_of(self._cluster, self._state, record)
         for namespace in dict.fromkeys((self._namespace, place.namespace)):
             jobs = [
                 node.ref
-                for node in self._outermost_matches(namespace, lambda name: text in name)
+                for node in self._top_level_jobs_matching(namespace, lambda name: text in name)
                 if node.read is not None or (node.ref.name == text != place.name)
             ]
-            if len(jobs) == 1 and (own in (None, jobs[0]) or namespace != place.namespace):
+            if len(jobs) == 1 and (owner in (None, jobs[0]) or namespace != place.namespace):
                 return jobs[0]
-        return found
+        return matches
 
-    def _prefer_common_job(self, found: list[FoundObject]) -> NameMatch:
-        """Return the one job of all `found`, else `found`. Pods of a TrainJob name it only by a label."""
-        records = [self._pod_or_group_of(each) for each in found]
-        jobs = {each and job_of(self._cluster, self._state, each) for each in records}
+    def _common_job_or_objects(self, matches: list[FoundObject]) -> NameMatch:
+        """Return the one job of all `matches`, else `matches`. Pods of a TrainJob name it only by a label."""
+        records = [self._pod_or_group_of(each) for each in matches]
+        jobs = {each and top_level_job_of(self._cluster, self._state, each) for each in records}
         job = jobs.pop()
-        return found if jobs or job is None or job not in self._jobs_in_namespace(job.namespace) else job
+        return matches if jobs or job is None or job not in self._jobs_in_namespace(job.namespace) else job
 
     def _pod_or_group_of(self, found: FoundObject) -> Pod | Group | None:
         record = record_of(self._state, found.kind.name, found.key)
@@ -159,18 +163,17 @@ class JobFinder:
             ref for place in namespaces_in(self._state) for ref in self._jobs_named(word, name, place)[:1]
         ]
 
-    def _outermost_matches(self, namespace: str, fits: Callable[[str], bool]) -> list[JobNode]:
-        """The jobs whose name `fits`, without the parts of such jobs."""
+    def _top_level_jobs_matching(self, namespace: str, fits: Callable[[str], bool]) -> list[JobNode]:
         nodes = (node for node in self._jobs_in_namespace(namespace).values() if fits(node.ref.name))
         return [node for node in nodes if not any(fits(above.ref.name) for above in node.owner_chain[1:])]
 
-    def _jobs_containing(self, text: str) -> list[Ref]:
+    def _jobs_with_text_in_name(self, text: str) -> list[Ref]:
         """The nearest jobs with `text` in their name: exact names first, and deleted jobs last."""
         for places in [self._namespace], [] if self._only else namespaces_in(self._state):
             if found := [
                 node.ref
                 for place in places
-                for node in self._outermost_matches(place, lambda name: text in name)
+                for node in self._top_level_jobs_matching(place, lambda name: text in name)
             ]:
                 return [ref for ref in found if ref.name == text] or found
         found = self._deleted_jobs(text, None, self._namespace, in_part=True)
@@ -179,17 +182,17 @@ class JobFinder:
     def _deleted_jobs(
         self, name: str, word: str | None, namespace: str | None, *, in_part: bool = False
     ) -> list[Ref]:
-        """The jobs whose objects the log had before the position of the State."""
+        """Return the deleted jobs with this name; `word` limits the kind."""
         log = self._cluster.log
-        found: list[Ref] = []
+        deleted: list[Ref] = []
         kinds = (kind for kind in job_kinds_in(self._state) if kind in self._state.read_objects)
         for kind in dict.fromkeys(each.partition(".")[0] for each in kinds if _word_matches_kind(each, word)):
             keys = log.search_object_keys(kind, name, page=MAX_DELETED, newest_first=True)
             refs = (Ref.parse(f"{kind}/{key}") for key in keys)
             named = (ref for ref in refs if name == ref.name or (in_part and name in ref.name))
             near = (ref for ref in named if namespace in (None, ref.namespace) and self._is_job_deleted(ref))
-            found += islice(near, MAX_CANDIDATES + 1)
-        return found
+            deleted += islice(near, MAX_CANDIDATES + 1)
+        return deleted
 
     def _is_job_deleted(self, ref: Ref) -> bool:
         events = self._cluster.log.history(ref.subject, until=self._state.position, newest_first=True)
@@ -197,7 +200,7 @@ class JobFinder:
             each.type == "ObjectGone" for each in events
         )
 
-    def _missing_rights_error(self, kind: str, name: str) -> NotFound | None:
+    def _find_missing_rbac_error(self, kind: str, name: str) -> NotFound | None:
         """An error which names the rule that ganger lacks to read jobs of `kind`; None if it lacks none."""
         word = normalize_kind(kind)
         declared = next(
@@ -206,12 +209,12 @@ class JobFinder:
         if declared is not None and is_kind_read(self._state, declared, self._namespace):
             return None
         unread = find_forbidden_kind(self._state, word) if declared is None else declared.kind
-        if unread is None or (rule := missing_rbac_rule(self._state, [unread])) is None:
+        if unread is None or (rule := describe_missing_rbac_rule(self._state, [unread])) is None:
             return None
         text = f"no Pod and no PodGroup in namespace {self._namespace} belongs to {word}/{name}"
         return NotFound(f"{text}, and {unread.plural} were not read: {rule}", name=name, kind=kind)
 
-    def _not_found_error(self, kind: str, name: str) -> NotFound | None:
+    def _not_found_error_or_none(self, kind: str, name: str) -> NotFound | None:
         """An error which names jobs that may have been meant; None if none of those was read."""
         word = normalize_kind(kind)
         read = (
@@ -226,7 +229,7 @@ class JobFinder:
         )
         hints = [f"similar: {', '.join(f'{word}/{each}' for each in similar)}"] if similar else []
         if elsewhere := self._find_in_all_namespaces(word, name):
-            hints = [found_in_clause([ref.namespace for ref in elsewhere])]
+            hints = [found_in_namespaces_text([ref.namespace for ref in elsewhere])]
         text = f"no Pod and no PodGroup in namespace {self._namespace} belongs to {word}/{name}"
         return NotFound("; ".join([f"{text}, and no such object was read", *hints]), name=name, kind=kind)
 

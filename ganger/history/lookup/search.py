@@ -13,8 +13,8 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.domain.workloads.jobs.owners import normalize_kind
 from ganger.domain.workloads.jobs.ownership import namespaces_in, ownership_index_for
-from ganger.history.lookup.find import FoundObject, groups_above
-from ganger.history.lookup.made_by import find_by_owner_name, is_workload_kind
+from ganger.history.lookup.find import FoundObject, ancestor_group_subjects
+from ganger.history.lookup.made_by import find_by_partial_owner_name, is_workload_kind
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import records_of
 
@@ -41,17 +41,17 @@ def search_objects(
     If some have exactly this name, only they count. The same applies next for the names of workloads.
     Only the subjects that the user `sees` are searched.
     """
-    found = _matching_objects(cluster, state, text.lower(), sees)
+    matches = _matching_objects(cluster, state, text.lower(), sees)
     jobs = (
         []
-        if any(not each.asked and _key_has_name(each.key, text.lower()) for each in found)
+        if any(not each.asked and _key_ends_with_name(each.key, text.lower()) for each in matches)
         else _matching_jobs(cluster, state, text.lower(), sees)
     )
-    if exact := [job for job in jobs if _key_has_name(job.key, _split_kind_prefix(text.lower())[1])]:
+    if exact := [job for job in jobs if _key_ends_with_name(job.key, _split_kind_prefix(text.lower())[1])]:
         return [SearchResult(job.subject, "exists", "") for job in exact[:limit]]
-    subjects = {each.subject for each in found}
-    outermost = (each for each in found if not subjects & _enclosing_groups(cluster, state, each))
-    listed = list(islice(outermost, limit)) or found[:limit]  # groups in a ring are members of each other
+    subjects = {each.subject for each in matches}
+    outermost = (each for each in matches if not subjects & _enclosing_groups(cluster, state, each))
+    listed = list(islice(outermost, limit)) or matches[:limit]  # groups in a ring are members of each other
     results = [_to_search_result(cluster, state, each) for each in listed]
     return [*(SearchResult(job.subject, "exists", "") for job in jobs), *results][:limit]
 
@@ -84,11 +84,11 @@ def _matching_objects(
         for one in ([kind] if kind else _KINDS)
         for each in _objects_with_name_part(cluster, state, one, part, sees)
     ]
-    exact = [each for each in named if _key_has_name(each.key, part)]
+    exact = [each for each in named if _key_ends_with_name(each.key, part)]
     if exact or kind:
         return exact or named
-    owned = [each for each in find_by_owner_name(cluster, state, part) if sees(each.subject)]
-    found = [each for each in owned if _key_has_name(each.asked, part)] or [*named, *owned]
+    owned = [each for each in find_by_partial_owner_name(cluster, state, part) if sees(each.subject)]
+    found = [each for each in owned if _key_ends_with_name(each.asked, part)] or [*named, *owned]
     once = {each.subject: each for each in found}
     return sorted(once.values(), key=lambda each: _KINDS.index(each.kind))
 
@@ -121,23 +121,23 @@ def _objects_with_name_part(
         yield FoundObject(kind, key, "")
 
 
-def _key_has_name(key: str, name: str) -> bool:
+def _key_ends_with_name(key: str, name: str) -> bool:
     return f"/{key}".endswith(f"/{name}")
 
 
-def _enclosing_groups(cluster: Cluster, state: State, found: FoundObject) -> set[str]:
-    if found.kind not in _PRIMARY_KINDS:
+def _enclosing_groups(cluster: Cluster, state: State, match: FoundObject) -> set[str]:
+    if match.kind not in _PRIMARY_KINDS:
         return set()
-    if found.kind is not POD or found.key in state.pods:
-        return groups_above(state, found)
-    first = next(cluster.log.history(found.subject, limit=1))
+    if match.kind is not POD or match.key in state.pods:
+        return ancestor_group_subjects(state, match)
+    first = next(cluster.log.history(match.subject, limit=1))
     added = EVENT_READER.decode_event(first.type, first.line).payload
     return {f"{POD_GROUP.name}/{added.group}"} if isinstance(added, PodAdded) and added.group else set()
 
 
-def _to_search_result(cluster: Cluster, state: State, found: FoundObject) -> SearchResult:
-    subject = found.subject
-    if found.key in records_of(state, found.kind.name):
-        return SearchResult(subject, "exists", found.asked)
+def _to_search_result(cluster: Cluster, state: State, match: FoundObject) -> SearchResult:
+    subject = match.subject
+    if match.key in records_of(state, match.kind.name):
+        return SearchResult(subject, "exists", match.asked)
     was_named = any(cluster.log.history(subject, until=state.position, limit=1))
-    return SearchResult(subject, "deleted or missing" if was_named else "created later", found.asked)
+    return SearchResult(subject, "deleted or missing" if was_named else "created later", match.asked)

@@ -35,7 +35,7 @@ class Moment(NamedTuple):
 
 
 def resolve_moment(cluster: Cluster, text: str, *, may_precede: bool = False) -> Moment:
-    """The moment for `text`. Raises ValueError if it is invalid, Expired for the future.
+    """Resolve a log position, a time or an age. Raises ValueError if invalid, Expired for the future.
 
     Raises Expired for a time before the log begins, too, unless it `may_precede` it, as the start of a range.
     """
@@ -56,8 +56,7 @@ def resolve_moment(cluster: Cluster, text: str, *, may_precede: bool = False) ->
     return Moment(position, now)
 
 
-def is_moment(text: str) -> bool:
-    """Whether `text` has one of the FORMS."""
+def is_position_time_or_age(text: str) -> bool:
     try:
         parse_rfc3339(text)
     except ValueError:
@@ -94,8 +93,8 @@ def log_start_time(log: EventLog) -> int | None:
     return None if first is None else first.at
 
 
-def parse_span_us(text: str) -> int:
-    """Parse a duration such as `90s` or `2h` to microseconds. Raises ValueError."""
+def parse_duration_us(text: str) -> int:
+    """Parse a duration such as `90s` or `2h`. Raises ValueError."""
     span = AGE.fullmatch(f"-{text}")
     if span is None:
         raise ValueError("must be a duration, such as 90s, 15m or 2h")
@@ -103,7 +102,7 @@ def parse_span_us(text: str) -> int:
 
 
 def parse_time_us(cluster: Cluster, text: str) -> int:
-    """The time for `resolve_moment`, in microseconds. Raises the same errors."""
+    """Parse a log position, a time or an age to microseconds. Raises ValueError and Expired."""
     if text.isascii() and text.isdecimal():
         return _time_at_position(cluster, int(text))
     return _parse_age_or_time(cluster, text)

@@ -37,16 +37,16 @@ def parse_human_time(
     if ago := _AGO.fullmatch(words):
         count = int(ago["count"]) if ago["count"].isdecimal() else 1
         return now.replace(microsecond=0) - timedelta(seconds=count * SECONDS_BY_UNIT[ago["unit"][0]])
-    found = _DAY_AND_TIME.fullmatch(words)
-    if found is None or not words:
+    parts = _DAY_AND_TIME.fullmatch(words)
+    if parts is None or not words:
         return None
-    zone = UTC if found["utc"] else zone
+    zone = UTC if parts["utc"] else zone
     today = now.astimezone(zone).date()
-    at = time(int(found["hour"] or 0), int(found["minute"] or 0), int(found["second"] or 0), tzinfo=zone)
-    if found["day"] is None:
+    at = time(int(parts["hour"] or 0), int(parts["minute"] or 0), int(parts["second"] or 0), tzinfo=zone)
+    if parts["day"] is None:
         meant = _combine_day_and_time(today, at)
         return meant if meant <= now else _combine_day_and_time(today - timedelta(days=1), at)
-    return _combine_day_and_time(_parse_day(found["day"], today, last_day or today), at)
+    return _combine_day_and_time(_parse_day(parts["day"], today, last_day or today), at)
 
 
 def _combine_day_and_time(day: date, at: time) -> datetime:

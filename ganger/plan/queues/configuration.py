@@ -18,7 +18,7 @@ from ganger.domain.quota.tree import QuotaTree
 from ganger.plan.load import Load, LoadJob
 from ganger.plan.queues.jobs import QueuedJobs
 from ganger.plan.queues.kueue_rules import validate_against_schema
-from ganger.plan.queues.objects import route_workload
+from ganger.plan.queues.objects import cluster_queue_and_blockers
 
 _IGNORE_UNDECLARED: Final = "IgnoreUndeclared"
 _TRANSFORMATION_SCHEMA: Final = {
@@ -48,7 +48,7 @@ _CONTROLLER_FIELDS: Final = frozenset(
 
 
 class Transformation(NamedTuple):
-    """Each unit of `input` counts as `outputs`, times the request for `multiply_by` if a Pod has one."""
+    """A Kueue resource transformation: a unit of `input` counts as `outputs`, times `multiply_by`."""
 
     input: str
     outputs: Mapping[str, Fraction]
@@ -57,7 +57,7 @@ class Transformation(NamedTuple):
 
 
 class KueueConfiguration:
-    """Raises ValueError, with the field, if `manifest` has a wrong value in a field that is applied."""
+    """The parts of Kueue's Configuration that a simulation applies. Raises ValueError for a wrong value."""
 
     def __init__(self, manifest: Mapping[str, Any]) -> None:
         self._others = [
@@ -100,7 +100,7 @@ class KueueConfiguration:
                 yield f"these fields of the Configuration {what}: {', '.join(sorted(names))}"
 
     def apply_to_load(self, load: Load) -> Load:
-        """`load`, whose Workloads request what Kueue would count against their quota."""
+        """Return `load` with fair sharing set, and the requests that Kueue would count against quota."""
         load = replace(load, fair_sharing=self.fair_sharing)
         if not (self._excluded or self._transformations or self._ignores_undeclared):
             return load
@@ -111,7 +111,7 @@ class KueueConfiguration:
             if job.workload is None:
                 return job
             workload, sets = queued.workload_of(job, number), []
-            queue = route_workload(tree, workload)[0] if self._ignores_undeclared else None
+            queue = cluster_queue_and_blockers(tree, workload)[0] if self._ignores_undeclared else None
             for pods in job.workload.pod_sets or workload.pod_sets:
                 requests = self._requests_for_quota(pods.requests, is_recorded=bool(job.workload.pod_sets))
                 if queue is not None:
@@ -129,17 +129,18 @@ class KueueConfiguration:
             for name, amount in requests.items()
             if not name.startswith(self._excluded)
         }
-        retained, made = dict(requested), defaultdict[str, Fraction](Fraction)
+        retained, outputs = dict(requested), defaultdict[str, Fraction](Fraction)
         for each in self._transformations:
             # A recorded Workload has the outputs already if its cluster had this transformation.
             is_done = is_recorded and each.retains and each.outputs.keys() <= requested.keys()
             if each.input in requested and not is_done:
                 for name, factor in each.outputs.items():
-                    made[name] += requested[each.input] * requested.get(each.multiply_by or "", 1) * factor
+                    outputs[name] += requested[each.input] * requested.get(each.multiply_by or "", 1) * factor
                 if not each.retains:
                     retained.pop(each.input, None)
         totals = {
-            name: retained.get(name, 0) + max(made.get(name, 0), 0) for name in sorted({*retained, *made})
+            name: retained.get(name, 0) + max(outputs.get(name, 0), 0)
+            for name in sorted({*retained, *outputs})
         }
         return {name: ceil(total * _base_units_per_unit(name)) for name, total in totals.items() if total}
 

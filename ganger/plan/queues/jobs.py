@@ -23,7 +23,7 @@ _REPLICA_LABEL: Final = "jobset.sigs.k8s.io/job-index"
 
 
 def ungroup_kueue_gangs(load: Load) -> Load:
-    """`load` as kube-scheduler sees it, for which a Workload of Kueue is no gang."""
+    """Return `load` with Kueue's gangs as single Pods, as kube-scheduler sees them."""
 
     def ungroup_job(job: LoadJob) -> LoadJob:
         systems = {
@@ -58,7 +58,7 @@ class QueuedJobs:
             for pods in job.pods:
                 counts[pods.template] += pods.count
             sets = tuple(
-                replace(self._single_pod_set(each), name=str(each), count=n) for each, n in counts.items()
+                replace(self._pod_set_of_one_pod(each), name=str(each), count=n) for each, n in counts.items()
             )
         return KueueWorkload(
             namespace=job.namespace if job.workload.local_queue else NO_NAMESPACE,
@@ -84,15 +84,17 @@ class QueuedJobs:
     def apply_admission(
         self, job: LoadJob, sets: Sequence[KueuePodSet], flavors: Mapping[str, list[ResourceFlavor]]
     ) -> LoadJob:
-        """`job` from its start, with the node labels and tolerations of `flavors` in its Pods."""
+        """Return `job` as admitted: its Pods have the node labels and tolerations of `flavors`."""
 
         def patch_pods(pods: LoadPods) -> LoadPods:
-            own = self._matching_pod_set(pods.template, sets)
-            key = msgspec.msgpack.encode((pods.template, own.node_selector, flavors[own.name]))
+            pod_set = self._matching_pod_set(pods.template, sets)
+            key = msgspec.msgpack.encode((pods.template, pod_set.node_selector, flavors[pod_set.name]))
             if key not in self._patched:
                 self._patched[key] = len(self.templates)
                 template = self.templates[pods.template]
-                spec = self._spec_with_flavors(msgspec.json.decode(template.spec), own, flavors[own.name])
+                spec = self._spec_with_flavors(
+                    msgspec.json.decode(template.spec), pod_set, flavors[pod_set.name]
+                )
                 self.templates.append(replace(template, spec=canonical_json(spec)))
             return replace(pods, template=self._patched[key], node=None, started_us=None)
 
@@ -115,20 +117,20 @@ class QueuedJobs:
         return needed
 
     def _spec_with_flavors(
-        self, spec: dict[str, Any], own: KueuePodSet, flavors: list[ResourceFlavor]
+        self, spec: dict[str, Any], pod_set: KueuePodSet, flavors: list[ResourceFlavor]
     ) -> object:
         # A recorded Pod has the labels of the flavor that it got then.
-        stale = self._flavor_labels - own.node_selector.keys()
+        stale = self._flavor_labels - pod_set.node_selector.keys()
         selector = {key: value for key, value in (spec.get("nodeSelector") or {}).items() if key not in stale}
         selector |= {key: value for each in flavors for key, value in each.node_labels.items()}
         tolerations = [*(spec.get("tolerations") or ()), *(asdict(t) for f in flavors for t in f.tolerations)]
         return {**spec, "nodeSelector": selector, "tolerations": tolerations}
 
-    def _single_pod_set(self, template: int) -> KueuePodSet:
+    def _pod_set_of_one_pod(self, template: int) -> KueuePodSet:
         return self._one_pod(self.templates[template].spec)
 
     def _matching_pod_set(self, template: int, sets: Sequence[KueuePodSet]) -> KueuePodSet:
         """Return the pod set of a template: by its name, else by its requests, else the first."""
         names = str(template), dict(self.templates[template].labels).get(_POD_SET_LABEL)
-        requests = self._single_pod_set(template).requests
+        requests = self._pod_set_of_one_pod(template).requests
         return min(sets, key=lambda each: (each.name not in names, each.requests != requests))

@@ -34,11 +34,11 @@ from ganger.domain.quota.stop_reasons import due_eviction_reason
 from ganger.domain.quota.tree import QuotaTree
 from ganger.plan.load import KueueDelays, Load, LoadJob
 from ganger.plan.queues.jobs import QueuedJobs
-from ganger.plan.queues.objects import route_workload
+from ganger.plan.queues.objects import cluster_queue_and_blockers
 
 
 class JobCommand(NamedTuple):
-    """The job of the Workload `key` must start with these `flavors` for each pod set; with None, stop."""
+    """Kueue's order to start the job of Workload `key` with `flavors` by pod set; None: stop it."""
 
     key: str
     flavors: Mapping[str, list[ResourceFlavor]] | None
@@ -71,7 +71,7 @@ class SimulatedKueue:
         for at, objects in later:
             self._set_timer(at, self._replace_quota_objects, objects)
 
-    def next_due(self) -> int | None:
+    def next_timer_time(self) -> int | None:
         return self._timers[0][0] if self._timers else None
 
     def submit(self, workload: KueueWorkload, delays: KueueDelays | None = None) -> None:
@@ -84,10 +84,10 @@ class SimulatedKueue:
     def add_running_workload(
         self, workload: KueueWorkload, labels: Mapping[str, Mapping[str, str]], since: int
     ) -> None:
-        """Reserve its quota, even above the limit. `labels` are of the nodes of each pod set."""
+        """Reserve quota for a running Workload, even above the limit. `labels` are its nodes', by pod set."""
         self._lowest_priority = min(self._lowest_priority, workload.priority)
         tree, usage = self._draft.tree, Counter[FlavorResource]()
-        if (queue := route_workload(tree, workload)[0]) is None:
+        if (queue := cluster_queue_and_blockers(tree, workload)[0]) is None:
             return
         flavors = {pods.name: dict[str, str]() for pods in workload.pod_sets}
         self._flavors[workload.key] = flavors
@@ -123,7 +123,7 @@ class SimulatedKueue:
         if (holder := self._holders.get(key)) is not None and holder.reservation is not None:
             self._set_timer(
                 now + self._delays.release_us,
-                self._reduce_reservation,
+                self._reduce_quota_reservation,
                 key,
                 holder.reservation.since_us,
                 counts,
@@ -160,7 +160,7 @@ class SimulatedKueue:
             if not workload.evicted and due_eviction_reason(objects, workload):
                 self._evict_and_release_at(key, self._now + self._delays.evict_us)
 
-    def _reduce_reservation(self, key: str, since: int, counts: Mapping[str, int]) -> None:
+    def _reduce_quota_reservation(self, key: str, since: int, counts: Mapping[str, int]) -> None:
         holder = self._holders.get(key)
         if holder is None or holder.evicted or not (held := holder.reservation) or held.since_us != since:
             return
@@ -176,14 +176,14 @@ class SimulatedKueue:
         self._requeue_later(held.cluster_queue)
 
     def _enqueue(self, workload: KueueWorkload) -> None:
-        queue, stops = route_workload(self._draft.tree, workload)
+        queue, stops = cluster_queue_and_blockers(self._draft.tree, workload)
         if queue is None or stops:
             self._stopped.append(workload)
         else:
             self._backlogs[queue.name].add(workload)
 
     def _run_admission_cycle(self) -> bool:
-        """Return True if the next cycle can differ. Victims requeue last, so their preemptor is first."""
+        """Admit or preempt for the head of each queue. Return True if another cycle can change more."""
         bids, moved = [], bool(self._returning)
         for backlog in self._backlogs.values():
             while (head := backlog.head(self._lowest_priority)) and head.key in self._finished:
@@ -266,14 +266,14 @@ class KueueGate:
         self._load, self._jobs = load, QueuedJobs(load)
         self._kueue = SimulatedKueue(self._jobs.versions, load.delays)
         self._workloads: dict[int, KueueWorkload] = {}
-        self.templates, self.next_due = self._jobs.templates, self._kueue.next_due
+        self.templates, self.next_due = self._jobs.templates, self._kueue.next_timer_time
 
     def submit_job(self, job: LoadJob, number: int) -> bool:
         """Hand a new job to Kueue; return True if it must wait. One with Pods on nodes need not."""
         if job.workload is None or not self._load.queues:
             return False
         workload = self._workloads[number] = self._jobs.workload_of(job, number)
-        if was_admitted(job):
+        if has_pods_on_nodes(job):
             self._kueue.add_running_workload(
                 workload, self._jobs.node_labels_by_pod_set(job, workload.pod_sets), job.submitted_us
             )
@@ -281,10 +281,10 @@ class KueueGate:
             own = {name: getattr(job.workload, name) for name in ("create_us", "release_us")}
             known = {name: delay for name, delay in own.items() if delay is not None}
             self._kueue.submit(workload, replace(self._load.delays, **known) if known else None)
-        return not was_admitted(job)
+        return not has_pods_on_nodes(job)
 
     def reclaim_quota(self, number: int, left: Mapping[int, int], now: int) -> None:
-        """Pods of the job have ended. So many of each template are `left`, also those yet to be made."""
+        """Return the quota of a job's ended Pods. `left` counts the remaining Pods by template."""
         own = self._load.jobs[number].workload
         if own is not None and own.reclaims and (workload := self._workloads.get(number)):
             self._kueue.reclaim_quota(
@@ -303,6 +303,5 @@ class KueueGate:
             yield number, None if flavors is None else self._jobs.apply_admission(job, sets, flavors)
 
 
-def was_admitted(job: LoadJob) -> bool:
-    """Whether the load shows it with Pods on nodes."""
+def has_pods_on_nodes(job: LoadJob) -> bool:
     return job.is_already_running or any(each.node is not None for each in job.pods)

@@ -65,7 +65,7 @@ _METADATA: Final = {"name!": _NAME, "namespace": names.dns_label_errors, "labels
 
 
 def schema_faults(manifest: Mapping[str, Any]) -> Iterator[FieldError]:
-    """Unknown fields, missing ones, and wrong types and values. `manifest` has no nulls in objects."""
+    """Yield a Kueue manifest's unknown and missing fields, and wrong values. It must have no nulls."""
     is_old = manifest["apiVersion"].endswith("v1beta1")
     spec = _SPEC_SCHEMAS.get(manifest["kind"]) or {
         **_CLUSTER_QUEUE_SCHEMA,
@@ -82,16 +82,15 @@ def schema_faults(manifest: Mapping[str, Any]) -> Iterator[FieldError]:
 
 
 def validate_against_schema(value: Any, schema: Any, path: str) -> Iterator[FieldError]:
-    """Yield the faults of `value`, which is at `path`, against `schema`."""
     wanted = type(schema) if isinstance(schema, dict | list) else schema if isinstance(schema, type) else str
     if wanted is not object and type(value) is not wanted:
         yield faults.invalid(path, value, f"must be {_TYPE_NAMES[wanted]}")
     elif isinstance(schema, dict):
-        inside, known = path and f"{path}.", {name.rstrip("!"): each for name, each in schema.items()}
+        inside, fields = path and f"{path}.", {name.rstrip("!"): each for name, each in schema.items()}
         for name in value:
-            if name not in known:
-                yield faults.forbidden(inside + name, f"unknown field; known are {', '.join(sorted(known))}")
-        for name, each in known.items():
+            if name not in fields:
+                yield faults.forbidden(inside + name, f"unknown field; known are {', '.join(sorted(fields))}")
+        for name, each in fields.items():
             if f"{name}!" in schema and value.get(name, []) == []:
                 yield faults.required(inside + name)
             elif name in value:

@@ -13,7 +13,7 @@ from ganger.domain.quota.stop_reasons import cluster_queue_stop_reasons, local_q
 from ganger.domain.quota.tree import QuotaTree
 from ganger.plan.load import Load
 from ganger.plan.queues.jobs import QueuedJobs
-from ganger.plan.queues.objects import quota_objects_over_time, route_workload
+from ganger.plan.queues.objects import cluster_queue_and_blockers, quota_objects_over_time
 
 _PODS_READY_NOTE = (
     "Kueue's waitForPodsReady (a job whose Pods wait for nodes keeps its quota, also after 30 minutes)"
@@ -76,15 +76,15 @@ def inadmissible_job_reasons(load: Load) -> dict[int, str]:
             workload, first = jobs.workload_of(job, number), max(bisect_right(times, job.created_us) - 1, 0)
             alike = msgspec.msgpack.encode((first, workload.namespace, workload.queue, workload.pod_sets))
             if alike not in reason_cache:
-                is_hopeless = all(_inadmissible_reason(draft, workload) for draft in drafts[first:])
-                reason_cache[alike] = _inadmissible_reason(drafts[-1], workload) if is_hopeless else None
+                is_hopeless = all(_find_inadmissible_reason(draft, workload) for draft in drafts[first:])
+                reason_cache[alike] = _find_inadmissible_reason(drafts[-1], workload) if is_hopeless else None
             if reason := reason_cache[alike]:
                 reasons[number] = reason
     return reasons
 
 
-def _inadmissible_reason(draft: QuotaDraft, workload: KueueWorkload) -> str | None:
-    queue, stops = route_workload(draft.tree, workload)
+def _find_inadmissible_reason(draft: QuotaDraft, workload: KueueWorkload) -> str | None:
+    queue, stops = cluster_queue_and_blockers(draft.tree, workload)
     if queue is None or stops:
         return _STOP_MESSAGES[stops[0].cause].format(**msgspec.structs.asdict(stops[0]))
     if (bid := compute_flavors_and_victims(draft, workload, queue)).succeeds:

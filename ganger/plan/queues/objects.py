@@ -54,7 +54,9 @@ def quota_objects_over_time(load: Load) -> Iterator[tuple[int, QuotaObjects]]:
     yield since, last
 
 
-def route_workload(tree: QuotaTree, workload: KueueWorkload) -> tuple[ClusterQueue | None, list[QueueStop]]:
+def cluster_queue_and_blockers(
+    tree: QuotaTree, workload: KueueWorkload
+) -> tuple[ClusterQueue | None, list[QueueStop]]:
     """Return the Workload's ClusterQueue, and what blocks it there. Unmodelled settings block nothing."""
     objects = tree.objects
     if workload.namespace == NO_NAMESPACE:

@@ -28,7 +28,7 @@ from ganger.plan.queues.configuration import KueueConfiguration
 from ganger.plan.queues.jobs import QueuedJobs
 from ganger.plan.queues.kueue_rules import cross_field_faults, schema_faults
 from ganger.plan.queues.limits import inadmissible_job_reasons
-from ganger.plan.queues.objects import quota_objects_over_time, route_workload
+from ganger.plan.queues.objects import cluster_queue_and_blockers, quota_objects_over_time
 
 _READERS: Final = {
     "ClusterQueue": queues.read_cluster_queue,
@@ -78,7 +78,7 @@ def with_queues_from_file(load: Load, path: Path) -> tuple[Load, list[str]]:
         file.reject_inadmissible_jobs(
             load, {n: hopeless[n] for n in sorted(hopeless.keys() - inadmissible_job_reasons(load).keys())}
         )
-    if (stranded := first_job_without_nodes(changed)) and not first_job_without_nodes(load):
+    if (stranded := first_job_with_nodeless_flavors(changed)) and not first_job_with_nodeless_flavors(load):
         number, flavor, reason = stranded
         place = file.location_of(("ResourceFlavor", flavor), "spec.nodeLabels")
         raise CannotPlan(f"{place}: the job {load.jobs[number].name} can never start: {reason}")
@@ -110,19 +110,19 @@ class _QueueFile:
             yield f"skipped files that are no manifests: {first_few(self._read.unread)}"
         yield from self.configuration.ignored_field_notes() if self.configuration else ()
 
-    def require_known_flavors(self, known: set[str]) -> None:
+    def require_known_flavors(self, flavor_names: set[str]) -> None:
         """Reject a queue whose flavor does not exist. Kueue accepts it, but admits nothing to it."""
         for document in self.objects.values():
             for group in ManifestSection(document.value).at("spec").items_of("resourceGroups"):
                 for index, flavor in enumerate(group.items_of("flavors")):
-                    if (name := flavor.text("name")) not in known:
+                    if (name := flavor.text("name")) not in flavor_names:
                         field = f"spec.resourceGroups[{group.path[-1]}].flavors[{index}].name"
                         rule = "neither this file nor the store or trace has such a ResourceFlavor; "
                         rule += "if another file has it, give the folder of both"
                         raise self.document_error(document, str(faults.not_found(field, name, rule)))
 
     def reject_inadmissible_jobs(self, load: Load, hopeless: Mapping[int, str]) -> None:
-        """Refuse the first of the jobs that are `hopeless`, at the object that its reason names."""
+        """Raise CannotPlan for the first job that can never be admitted, at the object that is to blame."""
         for number, reason in hopeless.items():
             others = f" and {len(hopeless) - 1} more" if len(hopeless) > 1 else ""
             problem = f"the job {load.jobs[number].name}{others} can never be admitted: {reason}"
@@ -208,7 +208,7 @@ _EMBEDDING_FIELDS: Final = ("data", "managerConfig")
 
 
 class QueueDocuments:
-    """`documents` are in the order of their files. A Configuration replaces the object that has it as text.
+    """The manifests in a `--queues` file or folder, in order, with an embedded Configuration extracted.
 
     `unread` are the files of a folder that are no manifests, and have nothing of Kueue.
     """
@@ -224,7 +224,7 @@ class QueueDocuments:
                     self.documents += [
                         one
                         for each in self._parse_documents(text, str(file))
-                        for one in self._unwrap_configuration(each)
+                        for one in self._extract_embedded_config(each)
                     ]
                 except BadRequest:
                     if file == path or _KUEUE_API_VERSION.search(text):
@@ -259,7 +259,7 @@ class QueueDocuments:
         self._texts[source] = text
         return [replace(each, value=to_plain_json(each.value)) for each in read_documents(text, source)]
 
-    def _unwrap_configuration(self, document: Document) -> list[Document]:
+    def _extract_embedded_config(self, document: Document) -> list[Document]:
         inner: list[Document] = []
         for field in _EMBEDDING_FIELDS if document.value.get("kind") in ("ConfigMap", None) else ():
             texts = document.value.get(field)
@@ -286,51 +286,51 @@ RECORDED_QUEUES: Final = "recorded"
 _NO_QUEUES: Final = "none"
 
 
-def own_queue_set_name(load: Load) -> str | None:
+def recorded_queue_set_name(load: Load) -> str | None:
     """Return `recorded` if the load has queues, else None."""
     return RECORDED_QUEUES if load.queues else None
 
 
 def loads_by_queue_set(
-    load: Load, asked: Sequence[str], note: Callable[[str], None]
+    load: Load, queue_sets: Sequence[str], note: Callable[[str], None]
 ) -> dict[str | None, Load]:
-    """The load with each set, which is `asked` for as a path, "none" or "recorded". None names no queues.
+    """Return the load under each `--queues` value (a path, "none", "recorded"); the key None: no queues.
 
     A file goes by its name, or by its path where the name could mean another set.
     """
-    taken = Counter([_NO_QUEUES, RECORDED_QUEUES, *(Path(each).name for each in set(asked))])
+    taken = Counter([_NO_QUEUES, RECORDED_QUEUES, *(Path(each).name for each in set(queue_sets))])
     loads: dict[str | None, Load] = {}
     of_files: dict[str | None, list[str]] = {}
-    for each in dict.fromkeys(asked):
+    for each in dict.fromkeys(queue_sets):
         if each == _NO_QUEUES:
             loads[None] = without_queues(load)
         elif each == RECORDED_QUEUES:
-            loads[own_queue_set_name(load)] = load
+            loads[recorded_queue_set_name(load)] = load
         else:
             name = (Path(each).name if taken[Path(each).name] == 1 else "") or each
             loads[name], of_files[name] = with_queues_from_file(load, Path(each))
     for label, changed in loads.items():
         for sentence in chain(
-            of_files.get(label, ()), _queue_set_notes(changed, load) if changed.queues else ()
+            of_files.get(label, ()), _queue_set_warnings(changed, load) if changed.queues else ()
         ):
             note(f"queues {label}: {sentence}")
-    return {label: fit_flavors_to_made_nodes(changed) for label, changed in loads.items()}
+    return {label: match_flavors_to_generated_nodes(changed) for label, changed in loads.items()}
 
 
-def _queue_set_notes(load: Load, own: Load) -> Iterator[str]:
+def _queue_set_warnings(load: Load, recorded: Load) -> Iterator[str]:
     hopeless = inadmissible_job_reasons(load)
     for reason, count in Counter(hopeless.values()).items():
         job = next(load.jobs[number].name for number in hopeless if hopeless[number] == reason)
         yield f"{count_noun(count, 'job')} can never start, such as {job}: {reason}"
     yield from nodeless_flavor_notes(load)
-    if load is own:
+    if load is recorded:
         return
     *_, (_, objects) = quota_objects_over_time(load)
     if outside := sum(job.workload is None and not job.is_already_running for job in load.jobs):
         yield f"quotas do not apply to {count_noun(outside, 'job')} without a queue"
     # A new ClusterQueue that is empty is often a misspelled one.
     used = {job.queue for job in load.jobs} | {each.cluster_queue for each in objects.local_queues.values()}
-    used |= {each.key for each in own.queues if each.kind == "ClusterQueue"}
+    used |= {each.key for each in recorded.queues if each.kind == "ClusterQueue"}
     if unused := objects.cluster_queues.keys() - used:
         yield f"no job is in the new ClusterQueue {first_few(sorted(unused))}"
     weights = {each.weight for each in objects.cluster_queues.values()} | {
@@ -343,8 +343,8 @@ def _queue_set_notes(load: Load, own: Load) -> Iterator[str]:
 # Which nodes have the nodeLabels of a flavor. An admitted job runs only on those nodes.
 
 
-def fit_flavors_to_made_nodes(load: Load) -> Load:
-    """`load`, in which the nodes of `--node` belong to every flavor.
+def match_flavors_to_generated_nodes(load: Load) -> Load:
+    """Return `load` so that the nodes generated by `--node` belong to every flavor.
 
     The flavors lose their labels, since one node cannot have two values of one label.
     """
@@ -360,7 +360,6 @@ def fit_flavors_to_made_nodes(load: Load) -> Load:
 
 
 def nodeless_flavor_notes(load: Load) -> Iterator[str]:
-    """Yield a note on the flavors of the last queues whose labels no node has."""
     *_, (_, objects) = quota_objects_over_time(load)
     lacking = _flavors_without_nodes(load, objects)
     if lacking and load.has_made_nodes:
@@ -369,7 +368,7 @@ def nodeless_flavor_notes(load: Load) -> Iterator[str]:
         yield f"{_no_node_message(lacking)}; a job that is admitted there never starts"
 
 
-def first_job_without_nodes(load: Load) -> tuple[int, str, str] | None:
+def first_job_with_nodeless_flavors(load: Load) -> tuple[int, str, str] | None:
     """The first job for which no flavor of its queue has nodes: its index, one of these flavors, and why."""
     jobs = QueuedJobs(load)
     objects = jobs.versions[-1][1]
@@ -379,7 +378,7 @@ def first_job_without_nodes(load: Load) -> tuple[int, str, str] | None:
     for number, job in enumerate(load.jobs):
         if job.workload is None or job.is_already_running:
             continue
-        queue, _ = route_workload(tree, workload := jobs.workload_of(job, number))
+        queue, _ = cluster_queue_and_blockers(tree, workload := jobs.workload_of(job, number))
         asked = {name for pods in workload.pod_sets for name, amount in pods.requests.items() if amount}
         for group in queue.groups if queue else ():
             if asked.intersection(group.resources) and lacking.keys() >= set(group.flavors):

@@ -9,7 +9,7 @@ from collections.abc import Hashable, Iterable, Iterator, Sequence
 from itertools import chain
 from typing import Final
 
-from ganger.advising.scheduler_verdicts import names_no_cause
+from ganger.advising.scheduler_verdicts import is_vague_verdict
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import CLUSTER, NotWatched, VerdictObserved
@@ -19,7 +19,7 @@ from ganger.domain.state.queue import Entity
 from ganger.domain.state.snapshots.codec import FORMAT, encode_state
 from ganger.domain.state.state import State
 from ganger.history.history import BOUND_EVENT_TYPES, NODE_ASSIGNMENT_TYPES, decode_attempt, newest_event_of
-from ganger.record.logged_gaps import gaps_by_kind
+from ganger.record.logged_gaps import read_gaps_split_by_kind
 from ganger.store.beginnings import LogStart, LogStartWithEvents, StateLine
 from ganger.store.chain import LogHead
 from ganger.store.log import ATTEMPT, PAGE, EventLog, before_log_start_error
@@ -31,7 +31,7 @@ _CARRIED_TYPES: Final = {Pod: {"Advised", "PodNominated", "PodPlaced", "PodUpdat
 """The event types in an observed cluster of which a window carries each object's newest."""
 
 
-def window_beginning_at(cluster: Cluster, position: int) -> LogStartWithEvents | None:
+def build_window_beginning(cluster: Cluster, position: int) -> LogStartWithEvents | None:
     """The beginning of a window whose first event comes after `position`; None for the whole log.
 
     Batches are not split, so the window may begin some events earlier. Raises Expired if the log does not
@@ -44,7 +44,10 @@ def window_beginning_at(cluster: Cluster, position: int) -> LogStartWithEvents |
     if start == cluster.log.position_before_start():
         return cluster.log.read_start_with_events()
     stored = cluster.log.get(start)
-    carried = [event.line for event in cluster.log.events_at_positions(carried_positions(cluster.log, state))]
+    carried = [
+        event.line
+        for event in cluster.log.events_at_positions(older_event_positions_needed(cluster.log, state))
+    ]
     begins = cluster.log.position_before_start()
     if stored is None or begins > start:  # it was pruned in the meantime
         raise before_log_start_error(start, begins)
@@ -60,7 +63,7 @@ def build_window_start(state: State, chain_hash: bytes) -> LogStart:
     return LogStart(LogHead(state.position, chain_hash, state.at), line)
 
 
-def align_to_batches(log: EventLog, since: int | None, until: int | None) -> tuple[int, int | None]:
+def align_range_to_batches(log: EventLog, since: int | None, until: int | None) -> tuple[int, int | None]:
     """The position after which a window begins, and its last position; 0 and None: no limit."""
     begin = 0 if since is None else batch_boundary_before(log, since)
     return begin, None if until is None else batch_boundary_after(log, until)
@@ -80,15 +83,15 @@ def batch_boundary_after(log: EventLog, position: int) -> int:
     return max(position, log.head().position)
 
 
-def carried_positions(log: EventLog, state: State) -> list[int]:
+def older_event_positions_needed(log: EventLog, state: State) -> list[int]:
     """The positions of the older events that explanations of the objects in `state` need."""
     positions: set[int] = set()
     observed = state.observed is not None
     decided = any(log.events_of_type(ATTEMPT, until=state.position, limit=1))
     if observed:
         positions.update(first.position for first in log.events_at_positions([1]))  # its ClusterObserved
-        positions.update(_open_gap_positions(log, state.position))
-        positions.update(_newest_observed_positions(log, state))
+        positions.update(_open_gap_event_positions(log, state.position))
+        positions.update(_newest_observation_positions(log, state))
     for kind in KINDS:
         for record in records_of(state, kind.name).values():
             positions.add(record.manifest)
@@ -97,11 +100,11 @@ def carried_positions(log: EventLog, state: State) -> list[int]:
         for each in objects.values():
             positions.update((each.arrival, each.revision))
     for entity in state.queue.entities.values():
-        positions |= _attempt_positions(entity)
+        positions |= _entity_attempt_positions(entity)
     positions.update(since.position for since in state.absent.values())
     positions.discard(0)
     if decided:
-        positions.update(_binding_positions(log, state), _last_attempt_positions(log, state))
+        positions.update(_binding_event_positions(log, state), _last_attempt_positions(log, state))
         positions.update(_original_attempt_positions(log, sorted(positions)))
     return sorted(positions)
 
@@ -114,16 +117,16 @@ def _original_attempt_positions(log: EventLog, positions: Sequence[int]) -> Iter
                 yield same_as
 
 
-def _open_gap_positions(log: EventLog, position: int) -> Iterator[int]:
-    """The events about gaps that have not ended for all their kinds at `position`."""
-    lasting = {gap.since for _, gap in gaps_by_kind(log, position) if gap.until is None}
+def _open_gap_event_positions(log: EventLog, position: int) -> Iterator[int]:
+    """Yield the positions of events on recording gaps that are still open for a kind at `position`."""
+    lasting = {gap.since for _, gap in read_gaps_split_by_kind(log, position) if gap.until is None}
     for stored in log.history(CLUSTER, until=position):
         fact = EVENT_READER.decode_event(stored.type, stored.line).payload
         if isinstance(fact, NotWatched) and fact.since in lasting:
             yield stored.position
 
 
-def _newest_observed_positions(log: EventLog, state: State) -> Iterable[int]:
+def _newest_observation_positions(log: EventLog, state: State) -> Iterable[int]:
     """Return the position of the newest observation of each sort, for each Pod and group.
 
     A verdict that names no cause does not replace one that does.
@@ -137,17 +140,19 @@ def _newest_observed_positions(log: EventLog, state: State) -> Iterable[int]:
             verdict = EVENT_READER.decode_event(stored.type, stored.line).payload
             assert isinstance(verdict, VerdictObserved)
             if verdict.subject == subject:
-                newest[subject, verdict.condition, verdict.status, names_no_cause(verdict)] = stored.position
+                newest[subject, verdict.condition, verdict.status, is_vague_verdict(verdict)] = (
+                    stored.position
+                )
         elif stored.position > record.arrival and stored.type in _CARRIED_TYPES[type(record)]:
             newest[subject, stored.type] = stored.position
     return newest.values()
 
 
-def _attempt_positions(entity: Entity) -> set[int]:
+def _entity_attempt_positions(entity: Entity) -> set[int]:
     return {entity.last_attempt, entity.findings_at}
 
 
-def _binding_positions(log: EventLog, state: State) -> Iterator[int]:
+def _binding_event_positions(log: EventLog, state: State) -> Iterator[int]:
     """For each Pod on a node: the choice of that node, its attempt, and the binding if that came later."""
     pods = {pod.subject: pod for pod in state.pods.values() if pod.node is not None}
     positions: dict[str, list[int]] = {}
@@ -160,7 +165,7 @@ def _binding_positions(log: EventLog, state: State) -> Iterator[int]:
 
 
 def _last_attempt_positions(log: EventLog, state: State) -> Iterator[int]:
-    """The last attempt of each pending Pod and each group."""
+    """Yield the position of the last scheduling attempt of each pending Pod and each group."""
     for pod in state.pods.values():
         if pod.node is None and (position := last_attempt_position(state, "Pod", pod.key)):
             yield position

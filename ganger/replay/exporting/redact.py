@@ -37,7 +37,7 @@ from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.replay.advice_replayer import AdviceReplayer
-from ganger.replay.decision_replayer import DecisionReplayer, read_attempt
+from ganger.replay.decision_replayer import DecisionReplayer, decode_logged_attempt
 from ganger.simulate.simulate import ACTOR as TRACE
 from ganger.store.beginning_rows import read_fork_origin
 from ganger.store.beginnings import LogStartWithEvents, StateLine
@@ -60,7 +60,7 @@ _PROGRESS_EVERY = 1000
 
 
 class CannotRedact(GangerError):
-    """With pseudonyms, the log would not replay to the same decisions."""
+    """The error for a log that would not replay to the same decisions with pseudonyms."""
 
 
 def redact_log(
@@ -104,7 +104,7 @@ def redact_log(
     redactor = ReadRedactor(Pseudonyms(codes), numeric, selected, for_gpus)
     writing = _RedactedLog(log, saved, redactor, after, frozenset(carried), last)
     with spool() as rows:
-        for row in writing.redacted_rows(progress):
+        for row in writing.redacted_event_lines(progress):
             rows.write(row)
         out.write(format_header_line(STREAM, writing.beginning, writing.head, redacted=True))
         out.writelines(format_start_lines(writing.beginning))
@@ -128,17 +128,16 @@ def _initial_state(log: EventLog) -> State:
         return State()
     verify_log_start(log)
     saved = decode_state(start.state.state)
-    if saved.observed is None or not can_be_rebuilt(saved, _carried_events(log)):
-        raise _saved_state_error(log)
+    if saved.observed is None or not can_be_rebuilt(saved, _decode_carried_events(log)):
+        raise _unredactable_start_error(log)
     return saved
 
 
-def _carried_events(log: EventLog) -> Iterator[Event]:
+def _decode_carried_events(log: EventLog) -> Iterator[Event]:
     return (EVENT_READER.decode_event(stored.type, stored.line) for stored in log.retained_old_events())
 
 
-def _saved_state_error(log: EventLog) -> CannotRedact:
-    """The error for a log that begins with a State which cannot be rebuilt."""
+def _unredactable_start_error(log: EventLog) -> CannotRedact:
     begins = log.position_before_start()
     with log.store.read_transaction() as connection:
         origin = read_fork_origin(connection, log.stream)
@@ -169,7 +168,7 @@ class _RedactedLog:
         self._carried: list[bytes] = []
         self._last = last
         self._begins = saved.position
-        self._state = rebuild_redacted_state(saved, _carried_events(log), redactor.redact_payload)
+        self._state = rebuild_redacted_state(saved, _decode_carried_events(log), redactor.redact_payload)
         self._again = DecisionReplayer(self._state, log.events_of_type(ATTEMPT, until=last))
         logged = log.history(ALL_ADVICE, after=self._begins, until=last)
         advice = ((each.position, redactor.redact_advice(decode_advice(each))) for each in logged)
@@ -179,31 +178,33 @@ class _RedactedLog:
         self._may_differ = False
         """Whether earlier rules made the batch. Where it differs, it is written without its texts."""
 
-    def redacted_rows(self, progress: ProgressCallback | None) -> Iterator[bytes]:
+    def redacted_event_lines(self, progress: ProgressCallback | None) -> Iterator[bytes]:
         """Yield the file's lines for the events after the beginning. This also sets `beginning`."""
         for stored in self._log.retained_old_events():
             payload = EVENT_READER.decode_event(stored.type, stored.line).payload
-            self._append_to_chain(stored, decode_line(stored.line), self._redactor.redact_payload(payload))
+            self._append_to_hash_chain(
+                stored, decode_line(stored.line), self._redactor.redact_payload(payload)
+            )
         self.head = LogHead(self._begins, self.head.hash, self._state.at)
         if 0 < self._begins == self._after:
-            self.beginning = self._build_beginning()
+            self.beginning = self._build_window_beginning()
         checker = ChainChecker(self._log.head_before_start())
         for stored in self._log.read(self._begins, self._last):
-            self._again.replay_due()
-            self._advice.replay_due()
+            self._again.redecide_for_current_state()
+            self._advice.recompute_for_current_state()
             envelope = checker.check(stored)
-            line = self._append_to_chain(stored, envelope, self._redact_payload(stored, envelope.batch))
+            line = self._append_to_hash_chain(stored, envelope, self._redact_payload(stored, envelope.batch))
             fold(self._state, (EVENT_READER.decode_event(stored.type, line),))
             if stored.position == self._after:
-                self.beginning = self._build_beginning()
+                self.beginning = self._build_window_beginning()
             if stored.position > self._after:
                 yield format_event_line(self.head.hash, line)
             if progress is not None and stored.position % _PROGRESS_EVERY == 0:
                 progress(stored.position)
-        self._end_batch(self._last)
+        self._end_batch_comparison(self._last)
 
-    def _append_to_chain(self, stored: StoredEvent, envelope: Envelope, payload: Payload) -> bytes:
-        """The line of `stored` with another `payload`. It becomes the head."""
+    def _append_to_hash_chain(self, stored: StoredEvent, envelope: Envelope, payload: Payload) -> bytes:
+        """Encode `stored` with another `payload`, make it the chain's head, and return its line."""
         made = encode_event_for_append(
             payload, actor=self._redact_actor(envelope.actor), cause=envelope.cause
         )
@@ -219,13 +220,13 @@ class _RedactedLog:
         if isinstance(redacted, Advised):
             return self._replay_advice(stored.position, redacted)
         if isinstance(payload, GroupAttempted):
-            self._end_batch(stored.position)
+            self._end_batch_comparison(stored.position)
             if not is_replayed_by_default(payload.scheduler):
                 return redacted
             self._batch, self._may_differ = batch, has_earlier_rules(payload.scheduler)
-            self._expected = deque(self._again.expected_batch(read_attempt(stored)))
+            self._expected = deque(self._again.redecided_payloads(decode_logged_attempt(stored)))
         elif batch != self._batch:
-            self._end_batch(stored.position)
+            self._end_batch_comparison(stored.position)
             return redacted
         decided = self._expected.popleft() if self._expected else None
         if decided is not None and scheduler_generated_names(decided):
@@ -235,10 +236,10 @@ class _RedactedLog:
             return decided
         if not self._may_differ:
             raise self._divergence_error(stored.position)
-        self._end_batch(stored.position)
+        self._end_batch_comparison(stored.position)
         return redacted
 
-    def _end_batch(self, position: int) -> None:
+    def _end_batch_comparison(self, position: int) -> None:
         """Stop comparing. Raises CannotRedact if the repeated decision has more events."""
         if self._expected and not self._may_differ:
             raise self._divergence_error(position)
@@ -246,7 +247,7 @@ class _RedactedLog:
         self._batch = None
 
     def _replay_advice(self, position: int, redacted: Advised) -> Advised:
-        again = self._advice.take(position)
+        again = self._advice.pop_recomputed(position)
         if not is_replayed_by_default(redacted.scheduler) or redacted.snapshot < self._begins:
             return redacted
         if again is not None and redact_messages(again) == redacted:
@@ -264,7 +265,7 @@ class _RedactedLog:
     def _redact_actor(self, actor: str) -> str:
         return actor if actor in _ACTORS else self._redactor.name(actor)
 
-    def _build_beginning(self) -> LogStartWithEvents:
+    def _build_window_beginning(self) -> LogStartWithEvents:
         state = StateLine(
             at=self._state.at, format=FORMAT, position=self._after, state=encode_state(self._state)
         )

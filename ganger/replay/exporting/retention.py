@@ -1,4 +1,4 @@
-"""Pruning: a log becomes a window of itself, so that a store stops growing."""
+"""Prunes the old events of a log, so that a store stops growing."""
 
 import threading
 from collections.abc import Callable, Iterator
@@ -8,7 +8,11 @@ from typing import Final, NamedTuple
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import count_noun
-from ganger.replay.exporting.log_window import batch_boundary_before, build_window_start, carried_positions
+from ganger.replay.exporting.log_window import (
+    batch_boundary_before,
+    build_window_start,
+    older_event_positions_needed,
+)
 from ganger.store.chain import LogHead
 from ganger.store.retention.pruning import count_events_up_to, delete_pruned_rows, move_log_start
 from ganger.store.verify import Progress, verify_up_to
@@ -22,7 +26,7 @@ RETRY_S: Final = 300.0
 
 
 class PruneResult(NamedTuple):
-    """`removed` events are gone, and the log continues `base`. `carried` events up to `base` stay."""
+    """The result of a prune: the log's new `base`, and how many older events were removed or stay."""
 
     base: LogHead
     removed: int
@@ -49,7 +53,7 @@ def prune(
         return PruneResult(base, stored - left, left)
     head = verify_up_to(log, position)
     state = cluster.state_at(position)
-    carried = carried_positions(log, state)
+    carried = older_event_positions_needed(log, state)
     if not dry_run:
         move_log_start(log, build_window_start(state, head.hash), carried, expected=base.position)
         delete_pruned_rows(log, progress)

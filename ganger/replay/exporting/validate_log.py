@@ -46,8 +46,8 @@ from ganger.domain.state.objects import PodStage
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
-from ganger.history.history import attempt_in
-from ganger.replay.decision_replayer import read_attempt
+from ganger.history.history import require_attempt_payload
+from ganger.replay.decision_replayer import decode_logged_attempt
 from ganger.replay.replay import ArchivedLog
 from ganger.store.beginnings import LogStart
 from ganger.store.chain import StoredEvent
@@ -106,13 +106,13 @@ class _LogValidator:
         self._early: dict[int, list[tuple[int, str]]] = {}
         """Positions and entities of attempts that other events came before, by the position of their
         snapshot."""
-        for attempt in map(read_attempt, attempts):
+        for attempt in map(decode_logged_attempt, attempts):
             if state.position <= attempt.payload.snapshot < attempt.position - 1:
                 early = self._early.setdefault(attempt.payload.snapshot, [])
                 early.append((attempt.position, attempt.payload.entity))
 
     def check_carried_events(self, carried: Iterable[StoredEvent]) -> None:
-        """Check the events that a window carries, and that none is missing to which its State refers."""
+        """Check the older events that a partial log includes, and that its State lacks none."""
         records = {
             record.manifest: (kind.name, record)
             for kind in KINDS
@@ -128,15 +128,15 @@ class _LogValidator:
                     EVENT_READER.decode_event(stored.type, stored.line),
                     decode_line(stored.line),
                 )
-                _check_envelope(event, envelope)
+                _check_event_envelope(event, envelope)
                 self._check_payload(event)
                 leads_to = _explaining_attempt_position(event, envelope)
                 if leads_to is not None and leads_to not in seen:
                     raise CorruptLog(f"its attempt at position {leads_to} is missing")
                 if stored.position in records:
-                    _check_has_manifest(event, *records[stored.position])
+                    _check_event_has_manifest(event, *records[stored.position])
                 if stored.position in attempts:
-                    attempt_in(event)
+                    require_attempt_payload(event)
             seen.add(stored.position)
             missing.discard(stored.position)
         if missing:
@@ -146,18 +146,17 @@ class _LogValidator:
             )
 
     def check_and_fold(self, stored: StoredEvent) -> None:
-        """Check the next event and fold it. Raises CorruptLog."""
         for position, entity in self._early.pop(self._state.position, ()):
             self._check_entity_queued(entity, position)
         with _as_corrupt_log_error(stored):
             event = EVENT_READER.decode_event(stored.type, stored.line)
-            _check_envelope(event, decode_line(stored.line))
+            _check_event_envelope(event, decode_line(stored.line))
             self._check_payload(event)
             if isinstance(event.payload, GroupAttempted) and event.payload.snapshot == self._state.position:
                 self._check_entity_queued(event.payload.entity, event.position)
             fold(self._state, (event,))
             if isinstance(event.payload, GroupAttempted) and event.payload.same_as is None:
-                self._check_explainable(event.position, event.payload)
+                self._check_attempt_can_be_explained(event.position, event.payload)
 
     def _check_payload(self, event: Event) -> None:
         match event.payload:
@@ -185,10 +184,9 @@ class _LogValidator:
             case unknown:
                 assert_never(unknown)
 
-    def _check_explainable(self, position: int, attempt: GroupAttempted) -> None:
-        """Explain every object for which the newest attempt has findings."""
+    def _check_attempt_can_be_explained(self, position: int, attempt: GroupAttempted) -> None:
         recorded = RecordedAttempt(position, attempt, position, attempt)
-        for subject in _finding_subjects(attempt):
+        for subject in _objects_with_findings(attempt):
             kind, _, key = subject.partition("/")
             if record_of(self._state, kind, key) is not None:
                 explain(self._state, kind, key, now=self._state.at, attempt=recorded)
@@ -206,7 +204,6 @@ class _LogValidator:
 
 @contextmanager
 def _as_corrupt_log_error(stored: StoredEvent) -> Iterator[None]:
-    """Turn any error about `stored` into CorruptLog with its position."""
     try:
         yield
     except CorruptLog as error:
@@ -237,14 +234,13 @@ def _explaining_attempt_position(event: Event, envelope: Envelope) -> int | None
             assert_never(unknown)
 
 
-def _check_has_manifest(event: Event, kind: str, record: Record) -> None:
-    """Raise CorruptLog if `event` does not have the manifest of `record`, whose kind is `kind`."""
+def _check_event_has_manifest(event: Event, kind: str, record: Record) -> None:
     if kind_of(event.payload) != kind or getattr(event.payload, "key", None) != record.key:
         raise CorruptLog(f"expected the manifest of {kind} {record.key}")
     as_api_object(record, manifest_in(event))
 
 
-def _check_envelope(event: Event, envelope: Envelope) -> None:
+def _check_event_envelope(event: Event, envelope: Envelope) -> None:
     if not 0 <= event.at <= LATEST:
         raise CorruptLog(f"at: Invalid value: {event.at}: must be a time in microseconds since 1970")
     if envelope.cause is not None and not 0 < envelope.cause < event.position:
@@ -254,7 +250,7 @@ def _check_envelope(event: Event, envelope: Envelope) -> None:
         raise CorruptLog(f"subjects: expected {', '.join(concerned)}, got {', '.join(envelope.subjects)}")
 
 
-def _finding_subjects(attempt: GroupAttempted) -> dict[str, None]:
+def _objects_with_findings(attempt: GroupAttempted) -> dict[str, None]:
     """The subjects of an attempt's findings: its groups, and a Pod of each shape that did not fit."""
     groups = (found.group for found in attempt.groups)
     pods = (f"Pod/{key}" for shape in attempt.shapes for key in shape.pods[:1])

@@ -32,10 +32,10 @@ from ganger.schedule.claims.readiness import (
     ClaimsReady,
     Readiness,
     Target,
-    contested_devices,
+    claims_and_volumes_of_pod,
+    doubly_allocated_devices,
     is_synthetic_claim,
     unwritable_claims_reason,
-    write_targets_of,
 )
 from ganger.schedule.pod_requests import MAX_BACKOFF_US
 
@@ -60,7 +60,7 @@ class _WriteSequence:
     failure: claim_writes.WriteFailed | None = None
     pause_us: int = INITIAL_BACKOFF_US
 
-    def advance(self, turn_context: TurnContext) -> None:
+    def send_next_requests(self, turn_context: TurnContext) -> None:
         try:
             if self.answer is None:
                 self.answer = turn_context.requests.send(next(self.steps))
@@ -77,7 +77,10 @@ class _WriteSequence:
 
 
 class ClaimActuator:
-    """The Actuator for volumes and devices. The Binder calls its `prepare` for each assumed Pod."""
+    """The Actuator for volumes and devices.
+
+    The Binder calls its `claim_readiness_of` for each assumed Pod.
+    """
 
     def __init__(self, timeout_us: int = BIND_TIMEOUT_US) -> None:
         self._timeout_us = timeout_us
@@ -87,8 +90,8 @@ class ClaimActuator:
         self._sequences: dict[Target, _WriteSequence] = {}
         self._contested: tuple[int, set[DeviceId]] = (-1, set())
 
-    def prepare(self, turn_context: TurnContext, pod: Pod) -> Readiness:
-        """Return whether the assumed `pod` can be bound now. It never blocks."""
+    def claim_readiness_of(self, turn_context: TurnContext, pod: Pod) -> Readiness:
+        """Return whether the volumes and devices of the assumed `pod` are ready. It never blocks."""
         state = turn_context.cluster.state
         if (
             pod.spec.volumes is None
@@ -96,12 +99,12 @@ class ClaimActuator:
             and not state.requests_served_by_devices(pod.spec)
         ):
             return ClaimsReady()
-        if (reason := self._refusal_reason(state, pod)) is not None:
+        if (reason := self._claim_failure_reason(state, pod)) is not None:
             return ClaimsFailed(reason)
         unready = find_binding_blocker(state, pod)
         awaited = None if unready is None else unready.waits_for
-        for kind, key in write_targets_of(state, pod):
-            if not self._is_choice_written(state, (kind, key), pod):
+        for kind, key in claims_and_volumes_of_pod(state, pod):
+            if not self._is_allocation_written(state, (kind, key), pod):
                 sequence = self._sequences.get((kind, key))
                 cause = f" ({sequence.failure})" if sequence and sequence.failure else ""
                 awaited = f"the API server to show what was chosen for {kind} {key}{cause}"
@@ -111,24 +114,26 @@ class ClaimActuator:
             return ClaimsAwaited(awaited)
         return ClaimsFailed(f"{'timed out' if unready is None else unready.error}: waited for {awaited}")
 
-    def turn(self, turn_context: TurnContext) -> Sequence[ev.Payload]:
+    def reconcile_once(self, turn_context: TurnContext) -> Sequence[ev.Payload]:
         state = turn_context.cluster.state
         # 1. Collect the objects that may need work: all at first, and later those that events have changed.
         if turn_context.is_first or not self._since:
             self._since = turn_context.now
             self._open.update((kind, key) for kind in _KINDS for key in state.other_objects.get(kind, ()))
-        self._open.update(filter(None, (_target_changed_by(event.payload) for event in turn_context.events)))
+        self._open.update(
+            filter(None, (_claim_or_volume_changed_by(event.payload) for event in turn_context.events))
+        )
         for sequence in self._sequences.values():
             if sequence.ended is None:
-                sequence.advance(turn_context)
+                sequence.send_next_requests(turn_context)
         # 2. Find the assumed Pods that need each object, and the gangs that cannot be bound anyway.
         users: dict[Target, list[Pod]] = {}
         refused = set()
         for pod in assumed_pods(state) if state.claims.any_pod_uses_claims or state.devices.claims else ():
-            if targets := set(write_targets_of(state, pod)):
+            if targets := set(claims_and_volumes_of_pod(state, pod)):
                 for target in targets:
                     users.setdefault(target, []).append(pod)
-                if self._refusal_reason(state, pod) is not None:
+                if self._claim_failure_reason(state, pod) is not None:
                     refused.add(state.entity_name(pod))
         self._open.update(users)
         unwanted = {
@@ -140,11 +145,13 @@ class ClaimActuator:
             if self._is_writing_or_in_backoff(target, turn_context.now):
                 continue
             if (stored := _stored_object(state, target)) is None:
-                self._forget_target(target)
+                self._stop_tracking_object(target)
             elif target not in users:
-                facts += self._undo_choice(turn_context, target, stored, deallocate=target[1] in unwanted)
+                facts += self._undo_unused_allocation(
+                    turn_context, target, stored, deallocate=target[1] in unwanted
+                )
             elif pods := [pod for pod in users[target] if state.entity_name(pod) not in refused]:
-                self._write_choice(turn_context, target, stored, pods)
+                self._write_allocation_if_due(turn_context, target, stored, pods)
         return facts
 
     def close(self) -> None:
@@ -152,12 +159,12 @@ class ClaimActuator:
             if sequence.answer is not None:
                 sequence.answer.cancel()
 
-    def _refusal_reason(self, state: State, pod: Pod) -> str | None:
+    def _claim_failure_reason(self, state: State, pod: Pod) -> str | None:
         if pod.spec.entries and self._contested[0] != state.position:
-            self._contested = state.position, contested_devices(state)
+            self._contested = state.position, doubly_allocated_devices(state)
         if (reason := unwritable_claims_reason(state, pod, self._contested[1])) is not None:
             return reason
-        for target in write_targets_of(state, pod):
+        for target in claims_and_volumes_of_pod(state, pod):
             if (
                 (sequence := self._finished_writes_for(target, pod))
                 and sequence.failure
@@ -174,7 +181,7 @@ class ClaimActuator:
         )
         return sequence if is_over else None
 
-    def _is_choice_written(self, state: State, target: Target, pod: Pod) -> bool:
+    def _is_allocation_written(self, state: State, target: Target, pod: Pod) -> bool:
         """Whether the API server shows what was chosen for `target`.
 
         A ResourceClaim also needs a finished write sequence for `pod`, because the watch may lag behind an
@@ -194,7 +201,7 @@ class ClaimActuator:
             return False
         return sequence.ended is None or (sequence.should_retry and now < sequence.ended + sequence.pause_us)
 
-    def _write_choice(
+    def _write_allocation_if_due(
         self, turn_context: TurnContext, target: Target, stored: StoredObject, pods: Sequence[Pod]
     ) -> None:
         serves = frozenset((pod.uid, pod.assumed) for pod in pods)
@@ -202,11 +209,12 @@ class ClaimActuator:
         is_due = last is None or last.should_retry or not serves <= last.serves
         if (
             is_due
-            and (steps := _write_steps_for(turn_context.cluster.state, target[0], stored, pods)) is not None
+            and (steps := _allocation_write_steps(turn_context.cluster.state, target[0], stored, pods))
+            is not None
         ):
             self._start_writes(turn_context, target, _WriteSequence(serves, stored.body, steps))
 
-    def _undo_choice(
+    def _undo_unused_allocation(
         self, turn_context: TurnContext, target: Target, stored: StoredObject, *, deallocate: bool
     ) -> Iterator[ev.Payload]:
         """Undo a choice that no assumed Pod needs. With `deallocate`, a decision has freed the devices."""
@@ -221,7 +229,7 @@ class ClaimActuator:
                 if (
                     last is None
                     or not is_taking_back
-                    or _needs_another_release(last, stored, turn_context.now)
+                    or _should_resend_claim_release(last, stored, turn_context.now)
                 ):
                     if last and is_taking_back and last.failure and not last.should_retry:
                         _log.warning("devices were not given back: %s", last.failure)
@@ -234,15 +242,15 @@ class ClaimActuator:
             fields: dict[str, Any] = {"key": stored.key, "object": msgspec.Raw(stored.observed)}
             yield ev.PAYLOADS[f"{target[0]}Updated"](**fields)
         else:
-            self._forget_target(target)
+            self._stop_tracking_object(target)
 
     def _start_writes(self, turn_context: TurnContext, target: Target, sequence: _WriteSequence) -> None:
         if (last := self._sequences.get(target)) is not None and last.should_retry:
             sequence.pause_us = min(2 * last.pause_us, MAX_BACKOFF_US)
         self._sequences[target] = sequence
-        sequence.advance(turn_context)
+        sequence.send_next_requests(turn_context)
 
-    def _forget_target(self, target: Target) -> None:
+    def _stop_tracking_object(self, target: Target) -> None:
         self._open.discard(target)
         self._sequences.pop(target, None)
 
@@ -255,7 +263,7 @@ def _observed_manifest(stored: StoredObject) -> Json:
     return msgspec.json.decode(stored.observed or stored.body, type=dict[str, Any])
 
 
-def _needs_another_release(sequence: _WriteSequence, stored: StoredObject, now: int) -> bool:
+def _should_resend_claim_release(sequence: _WriteSequence, stored: StoredObject, now: int) -> bool:
     return (
         sequence.should_retry
         or sequence.body != stored.body
@@ -263,7 +271,7 @@ def _needs_another_release(sequence: _WriteSequence, stored: StoredObject, now: 
     )
 
 
-def _target_changed_by(payload: ev.Payload) -> Target | None:
+def _claim_or_volume_changed_by(payload: ev.Payload) -> Target | None:
     match payload:
         case ev.VolumeChosen(claim=claim, volume=volume):
             return (PERSISTENT_VOLUME.name, volume) if volume else (PERSISTENT_VOLUME_CLAIM.name, claim)
@@ -275,7 +283,7 @@ def _target_changed_by(payload: ev.Payload) -> Target | None:
             return None
 
 
-def _write_steps_for(
+def _allocation_write_steps(
     state: State, kind: str, stored: StoredObject, pods: Sequence[Pod]
 ) -> claim_writes.WriteSteps | None:
     if kind == RESOURCE_CLAIM.name:

@@ -1,4 +1,4 @@
-"""The requests that write or undo one choice of a volume or of devices.
+"""The API requests that write or undo the choice of a volume, or the allocation of devices.
 
 Each function is a generator which yields requests and is sent their answers. It reads the object first, and
 patches with the resourceVersion that it has read. So it can be restarted at any point, and never overwrites
@@ -88,7 +88,7 @@ def reserve_claim(
         allocation = dump_allocation(wanted.allocation)
         classes = {}
         for name in sorted(
-            {each["deviceClassName"] for each in _allocated_requests(claim, allocation).values()}
+            {each["deviceClassName"] for each in _allocated_requests_by_name(claim, allocation).values()}
         ):
             classes[name] = yield from _get_object(DEVICE_CLASS, name)
         change["allocation"] = _with_driver_config(allocation, claim, classes)
@@ -128,7 +128,7 @@ def _get_object(kind: Kind, key: str, uid: str | None = None) -> _Exchange:
     if answer.code == HTTPStatus.NOT_FOUND:
         raise WriteFailed(f"{kind.name} {key} is gone, or the API server does not serve {kind.api_version}")
     if not answer.ok:
-        raise _write_error(f"reading {kind.name} {key}: {answer.message}", answer)
+        raise _write_failed_error(f"reading {kind.name} {key}: {answer.message}", answer)
     if uid not in (None, answer.body["metadata"]["uid"]):
         raise WriteFailed(f"{kind.name} {key} was deleted and created again")
     return answer.body
@@ -145,11 +145,11 @@ def _patch_object(kind: Kind, read: Json, metadata: Json, **parts: Json) -> _Exc
     # The reason goes into the log, and a complaint about an allocation can quote the driver's config.
     may_quote = kind is RESOURCE_CLAIM and answer.code and " cannot patch resource " not in answer.message
     reason = f"status {answer.code} {answer.body.get('reason', '')}".strip() if may_quote else answer.message
-    raise _write_error(f"patching {kind.name} {key}: {reason}", answer)
+    raise _write_failed_error(f"patching {kind.name} {key}: {reason}", answer)
 
 
-def _write_error(reason: str, answer: ServerAnswer) -> WriteFailed:
-    return WriteFailed(reason, may_pass=answer.code == HTTPStatus.CONFLICT or not answer.is_refusal)
+def _write_failed_error(reason: str, answer: ServerAnswer) -> WriteFailed:
+    return WriteFailed(reason, may_pass=answer.code == HTTPStatus.CONFLICT or not answer.is_permanent_refusal)
 
 
 def _object_path(kind: Kind, key: str) -> str:
@@ -158,7 +158,7 @@ def _object_path(kind: Kind, key: str) -> str:
     return f"/{'apis' if kind.group else 'api'}/{kind.api_version}{scope}/{kind.plural}/{name}"
 
 
-def _allocated_requests(claim: Json, allocation: Json) -> dict[str, Json]:
+def _allocated_requests_by_name(claim: Json, allocation: Json) -> dict[str, Json]:
     """The requests of `claim` which have devices, by name; an alternative as `request/alternative`."""
     requests = {}
     for request in _devices_spec(claim).get("requests") or ():
@@ -172,7 +172,7 @@ def _with_driver_config(allocation: Json, claim: Json, classes: Mapping[str, Jso
 
     The log does not store this config. Source: kube-scheduler's allocator.
     """
-    served = _allocated_requests(claim, allocation)
+    served = _allocated_requests_by_name(claim, allocation)
     by_class: dict[str, list[str]] = {}
     for name, request in served.items():
         by_class.setdefault(request["deviceClassName"], []).append(name)

@@ -21,12 +21,12 @@ from ganger.domain.state.state import State
 
 @dataclass(frozen=True)
 class ClaimsReady:
-    """The Pod can be bound."""
+    """The Pod's volumes and devices are ready, so it can be bound."""
 
 
 @dataclass(frozen=True)
 class ClaimsAwaited:
-    """Ask again in a later turn. The wait ends in ClaimsRefused if it takes too long."""
+    """The Pod's volumes or devices are not ready yet. After a timeout, the result is `ClaimsFailed`."""
 
     waits_for: str
 
@@ -48,8 +48,8 @@ Target: TypeAlias = tuple[str, str]
 """The kind and the key of an object."""
 
 
-def write_targets_of(state: State, pod: Pod) -> Iterator[Target]:
-    """The objects that a decision for `pod` can have changed."""
+def claims_and_volumes_of_pod(state: State, pod: Pod) -> Iterator[Target]:
+    """Yield the kind and key of each claim or volume that a decision for `pod` can have changed."""
     claimant = state.claimant_of(pod)
     for key in () if claimant.volumes is None else claimant.volumes.claim_keys(pod.key):
         yield PERSISTENT_VOLUME_CLAIM.name, key
@@ -63,7 +63,7 @@ def write_targets_of(state: State, pod: Pod) -> Iterator[Target]:
         )
 
 
-def contested_devices(state: State) -> set[DeviceId]:
+def doubly_allocated_devices(state: State) -> set[DeviceId]:
     """The devices that two claims have exclusively, because another scheduler has allocated them too."""
     holders = Counter(
         each.device_id
@@ -75,7 +75,6 @@ def contested_devices(state: State) -> set[DeviceId]:
 
 
 def unwritable_claims_reason(state: State, pod: Pod, contested: set[DeviceId]) -> str | None:
-    """Return why ganger cannot write the claims that were decided for `pod`; None if it can."""
     claimant = state.claimant_of(pod)
     if claimant.extended and any(
         each.reserved_for for each in existing_extended_claims(claimant, state.devices.claims)
@@ -87,7 +86,7 @@ def unwritable_claims_reason(state: State, pod: Pod, contested: set[DeviceId]) -
         filter(
             None,
             (
-                _claim_problem(each, contested)
+                _unusable_claim_reason(each, contested)
                 for each in resource_claims_of_pod(claimant, state.devices.claims)
             ),
         ),
@@ -95,7 +94,7 @@ def unwritable_claims_reason(state: State, pod: Pod, contested: set[DeviceId]) -
     )
 
 
-def _claim_problem(used: UsedClaim, contested: set[DeviceId]) -> str | None:
+def _unusable_claim_reason(used: UsedClaim, contested: set[DeviceId]) -> str | None:
     named = f"ResourceClaim {used.facts.key}"
     if not used.is_reserved_for_user:
         return f"{named} is not reserved for this Pod"

@@ -63,8 +63,6 @@ class Reply(NamedTuple):
 
 
 class _RequestBody(NamedTuple):
-    """The method and body of a request other than a GET."""
-
     method: str
     body: bytes
     media_type: str = _JSON
@@ -78,7 +76,7 @@ class _StatusBody(msgspec.Struct, frozen=True):
 
 
 class ApiClient:
-    """Asks the API server that `access` names, over one connection.
+    """A read-only client of the API server that `access` names, over one connection.
 
     `pause` waits for so many seconds. No answer for longer than `patience_s` seconds is an error.
     """
@@ -110,10 +108,9 @@ class ApiClient:
         )
 
     def _tls_context(self) -> ssl.SSLContext:
-        return tls_context(self.access.cluster, self._credentials.certificate())
+        return tls_context(self.access.cluster, self._credentials.client_certificate())
 
     def close(self) -> None:
-        """Close the connection."""
         self._transport.close()
 
     def clone(self) -> "ApiClient":
@@ -124,12 +121,12 @@ class ApiClient:
         """Make the current request and all later ones fail. For any thread."""
         self._transport.abort()
 
-    def get_as(self, path: str, form: type[Body], query: Mapping[str, str | int] = _NO_QUERY) -> Body:
-        """The answer to a GET as `form`. Raises as `get`."""
+    def get_and_decode(self, path: str, form: type[Body], query: Mapping[str, str | int] = _NO_QUERY) -> Body:
+        """Send a GET, and decode the JSON response as the type `form`. Raises as `get`."""
         return self.decode_body(self.get(path, query).body, form, path)
 
     def decode_body(self, body: bytes | msgspec.Raw, form: type[Body], path: str) -> Body:
-        """`body`, which answered a request for `path`, as `form`. Raises RequestRefused."""
+        """Decode the JSON response for `path` as the type `form`. Raises RequestRefused."""
         try:
             return msgspec.json.decode(body, type=form)
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
@@ -141,7 +138,7 @@ class ApiClient:
             ) from error
 
     def get(self, path: str, query: Mapping[str, str | int] = _NO_QUERY, *, accept: str = _JSON) -> Reply:
-        """The answer to a GET. Raises RequestRefused, CredentialsFailed or Unreachable."""
+        """Send a GET. Raises RequestRefused, CredentialsFailed or Unreachable."""
         return _build_reply(*self._request_with_retries(path, query, accept))
 
     def dry_run(
@@ -154,7 +151,7 @@ class ApiClient:
             )
         )
 
-    def post_review(self, path: str, document: bytes, form: type[Body]) -> Body:
+    def post_auth_review(self, path: str, document: bytes, form: type[Body]) -> Body:
         """The answer to the POST of a review. Raises as `get`, but does not wait for a busy server."""
         _, body = self._request_with_retries(
             path, _NO_QUERY, _JSON, _RequestBody("POST", document, is_review=True), tries=1
@@ -184,7 +181,7 @@ class ApiClient:
 
         With `in_bursts`, a line can be some hundredths of a second late, which saves cpu.
         `patience_s` replaces that of the client.
-        Raises as `get`, then Unreachable or Silent. Call `close` after reading only some of the lines.
+        Raises as `get`, then Unreachable or StreamStalled. Call `close` after reading only some of the lines.
         """
         response, _ = self._request_with_retries(path, query, _JSON, silent_s=patience_s or self._patience_s)
         return self._read_lines(response, in_bursts=in_bursts)
@@ -229,7 +226,11 @@ class ApiClient:
                 ) from error
             if response.status == HTTPStatus.OK or (sent and response.status == HTTPStatus.CREATED):
                 return response, body
-            if response.status == HTTPStatus.UNAUTHORIZED and not renewed and self._credentials.renew():
+            if (
+                response.status == HTTPStatus.UNAUTHORIZED
+                and not renewed
+                and self._credentials.discard_cached()
+            ):
                 renewed = True
                 self.close()  # a client certificate belongs to the connection
                 if tries_left:
@@ -259,7 +260,7 @@ class ApiClient:
         streams = silent_s is not None
         headers = [("Accept", accept), ("Accept-Encoding", "identity" if streams else "gzip")]
         headers += [] if sent is None else [("Content-Type", sent.media_type)]
-        headers += self._credentials.headers()
+        headers += self._credentials.auth_headers()
         # A watch is silent for as long as nothing changes.
         patience_s = silent_s or self.access.request_timeout_s or self._patience_s
         response = None
@@ -311,9 +312,9 @@ def _build_reply(response: BaseHTTPResponse, body: bytes) -> Reply:
 
 def retry_after_seconds(response: BaseHTTPResponse) -> float | None:
     """Return in how many seconds to retry; None if the refusal is final."""
-    given = response.headers.get("Retry-After")
-    if response.status == HTTPStatus.TOO_MANY_REQUESTS or (given and response.status >= 500):
-        return float(given) if given and given.isdecimal() else DEFAULT_RETRY_AFTER_S
+    header = response.headers.get("Retry-After")
+    if response.status == HTTPStatus.TOO_MANY_REQUESTS or (header and response.status >= 500):
+        return float(header) if header and header.isdecimal() else DEFAULT_RETRY_AFTER_S
     has_just_started = response.headers.get("X-Kubernetes-Pf-Flowschema-Uid") == ""
     return DEFAULT_RETRY_AFTER_S if response.status == HTTPStatus.FORBIDDEN and has_just_started else None
 

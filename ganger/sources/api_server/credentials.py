@@ -23,7 +23,7 @@ from ganger.sources.api_server.kubeconfig import (
     read_credential_file,
     read_data_or_file,
 )
-from ganger.sources.http_client.urls import basic_authorization
+from ganger.sources.http_client.urls import basic_auth_header_value
 
 
 class Certificate(NamedTuple):
@@ -59,7 +59,7 @@ class Credentials:
         has_own = user.token or user.token_file or user.username or has_certificate
         self._plugin = None if user.exec is None or has_own else ExecPlugin(user.exec, access)
 
-    def headers(self) -> list[tuple[str, str]]:
+    def auth_headers(self) -> list[tuple[str, str]]:
         """Return the authorization and impersonation headers; names can repeat. Raises CredentialsFailed."""
         user = self._user
         taken_on = [("User", user.as_user), ("Uid", user.as_uid)]
@@ -84,7 +84,7 @@ class Credentials:
             token = self._plugin.credential().token
             return f"Bearer {token}" if token else None
         if user.username:
-            return basic_authorization(user.username.encode(), (user.password or "").encode())
+            return basic_auth_header_value(user.username.encode(), (user.password or "").encode())
         if user.auth_provider is not None:
             return f"Bearer {self._oidc_id_token(user.auth_provider)}"
         return None
@@ -106,7 +106,7 @@ class Credentials:
             )
         return token
 
-    def certificate(self) -> Certificate | None:
+    def client_certificate(self) -> Certificate | None:
         """The client certificate, if the user has one. Raises CredentialsFailed."""
         user = self._user
         chain = read_data_or_file(user.client_certificate_data, user.client_certificate)
@@ -119,8 +119,8 @@ class Credentials:
                 return Certificate(printed.client_certificate_data.encode(), printed.client_key_data.encode())
         return None
 
-    def renew(self) -> bool:
-        """Get new credentials for the next request; return False if there are no others."""
+    def discard_cached(self) -> bool:
+        """Make the next request get new credentials; return False if there can be no others."""
         if self._plugin is not None:
             self._plugin.clear_cache()
         return self._plugin is not None or self._user.token_file is not None
@@ -170,7 +170,7 @@ def _now() -> datetime:
 
 
 class ExecPlugin:
-    """The command that `access` names. It runs when credentials are needed, and again when they expire."""
+    """A kubeconfig's credential command. It runs when credentials are needed, and when they expire."""
 
     def __init__(
         self, entry: ExecEntry, access: ClusterAccess, *, now: Callable[[], datetime] = _now
@@ -208,13 +208,15 @@ class ExecPlugin:
         is_seen = sys.stderr.isatty()  # it may print there where to log in, and wait for that
         if entry.interactive_mode == "Always" and not asks:
             raise CredentialsFailed(f"the credential plugin {command!r} asks for input: run it in a terminal")
-        own = {variable.name: variable.value for variable in entry.env or ()}
-        info = {"KUBERNETES_EXEC_INFO": msgspec.json.encode(self._exec_info(interactive=asks)).decode()}
+        plugin_env = {variable.name: variable.value for variable in entry.env or ()}
+        info = {
+            "KUBERNETES_EXEC_INFO": msgspec.json.encode(self._exec_info_env_value(interactive=asks)).decode()
+        }
         try:
             done = subprocess.run(
                 [command, *(entry.args or ())],
                 check=False,
-                env={**os.environ, **own, **info},
+                env={**os.environ, **plugin_env, **info},
                 stdin=None if asks else subprocess.DEVNULL,
                 stdout=subprocess.PIPE,
                 stderr=None if is_seen else subprocess.PIPE,
@@ -256,8 +258,7 @@ class ExecPlugin:
             raise CredentialsFailed(f"the credential plugin {command!r} printed no token and no certificate")
         return credential
 
-    def _exec_info(self, *, interactive: bool) -> dict[str, Any]:
-        """Return the value of KUBERNETES_EXEC_INFO for the command."""
+    def _exec_info_env_value(self, *, interactive: bool) -> dict[str, Any]:
         spec: dict[str, Any] = {"interactive": interactive}
         if self._entry.provide_cluster_info:
             spec["cluster"] = _exec_cluster_info(self._access.cluster)

@@ -51,8 +51,6 @@ class _Group(msgspec.Struct, frozen=True):
 
 
 class _LegacyVersion(msgspec.Struct, frozen=True):
-    """A version of a group in an APIGroupList."""
-
     version: str
 
 
@@ -130,7 +128,7 @@ def _discover_resources(
 def _discover_legacy_resources(client: ApiClient, path: str) -> Iterator[_Resource]:
     """Yield the resources of one version; nothing if the server behind it does not answer."""
     try:
-        listed = client.get_as(path, _LegacyResources).resources or []
+        listed = client.get_and_decode(path, _LegacyResources).resources or []
     except RequestRefused as error:
         if error.code in (HTTPStatus.NOT_FOUND, HTTPStatus.SERVICE_UNAVAILABLE):
             return
@@ -141,10 +139,10 @@ def _discover_legacy_resources(client: ApiClient, path: str) -> Iterator[_Resour
             yield _Resource(each.name, _ResponseKind(each.kind), scope, each.verbs, each.short_names)
 
 
-def unused_declaration_notes(
+def mismatched_job_kind_notes(
     client: ApiClient, declarations: Sequence[JobKind], read: Iterable[Kind]
 ) -> list[str]:
-    """Return a sentence for each declaration that is of no kind in `read`, but is like a served one."""
+    """Return a hint for each declared job kind that is not in `read`, but resembles a served kind."""
     known = {kind.qualified_name for kind in read}
     unused = [each for each in declarations if each.declared_kind.qualified_name not in known]
     served = served_kinds(client, None) if unused else ()

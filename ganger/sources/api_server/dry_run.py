@@ -21,7 +21,7 @@ _QUERY: Final = {"fieldManager": "kubectl-client-side-apply", "fieldValidation":
 
 
 class DryRunAnswer(NamedTuple):
-    """The `manifest` to judge. With a `doubt`, the reason why it is unchecked, it is the user's own."""
+    """The result of a server dry run. With a `doubt`, why it is unchecked, `manifest` is unchanged."""
 
     ref: Ref
     manifest: Manifest
@@ -45,7 +45,7 @@ class DryRunSender:
         }
 
     def send(self, written: Manifest) -> DryRunAnswer:
-        """Raise BadRequest, in the words of the server, if it refuses `written`."""
+        """Dry-run the manifest `written`. Raises BadRequest with the server's message if it is refused."""
         ref = kubectl_apply.validated_ref_of(written, self._namespace)
         earlier, self._earlier = self._earlier, [*self._earlier, written]
         if (kind := self._served.get((written["apiVersion"], ref.kind))) is None:
@@ -76,7 +76,7 @@ class DryRunSender:
             return client.dry_run("POST", path, manifest, _QUERY), True
         own_path, unread = f"{path}/{quote(name)}", None
         try:
-            stored = None if is_replaced else client.get_as(own_path, dict[str, Any])
+            stored = None if is_replaced else client.get_and_decode(own_path, dict[str, Any])
         except RequestRefused as error:
             if error.code not in (HTTPStatus.NOT_FOUND, HTTPStatus.FORBIDDEN):
                 raise
@@ -96,13 +96,13 @@ class DryRunSender:
         return reply._replace(body=reply.body.replace(generated, json.encode(name))), True
 
     def _patch(self, path: str, manifest: Manifest, stored: Manifest) -> Reply:
-        def patch_as(form: str) -> Reply:
+        def send_patch_of_type(form: str) -> Reply:
             patch = kubectl_apply.build_apply_patch(manifest, stored, is_strategic=form != "merge")
             return self._client.dry_run("PATCH", path, patch, _QUERY, f"application/{form}-patch+json")
 
         try:
-            return patch_as("strategic-merge")
+            return send_patch_of_type("strategic-merge")
         except RequestRefused as error:
             if error.code != HTTPStatus.UNSUPPORTED_MEDIA_TYPE:
                 raise
-        return patch_as("merge")
+        return send_patch_of_type("merge")

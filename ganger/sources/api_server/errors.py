@@ -32,7 +32,7 @@ class StreamStalled(Unreachable):
 
 
 class RequestRefused(ClusterError):
-    """The API server answered, but not with what was asked for, with the HTTP status `code` and `words`."""
+    """An error response or an unexpected body from the API server. `words` is its own message."""
 
     def __init__(self, message: str, *, code: int, words: str = "") -> None:
         super().__init__(message)

@@ -29,7 +29,7 @@ class _ServerVersion(msgspec.Struct, frozen=True, rename="camel"):
 def fetch_minor_version(client: ApiClient) -> int:
     """Return the minor version of Kubernetes that the API server has, or emulates; 0 if it refuses."""
     try:
-        version = client.get_as("/version", _ServerVersion)
+        version = client.get_and_decode("/version", _ServerVersion)
     except RequestRefused as error:
         if error.code not in (HTTPStatus.FORBIDDEN, HTTPStatus.NOT_FOUND):
             raise
@@ -43,7 +43,7 @@ def fetch_cluster_uid(client: ApiClient) -> str:
     It is listed by its name, since the right to `get` it may be missing.
     """
     try:
-        found = client.get_as(
+        found = client.get_and_decode(
             "/api/v1/namespaces", _Namespaces, {"fieldSelector": "metadata.name=kube-system"}
         )
     except RequestRefused as error:

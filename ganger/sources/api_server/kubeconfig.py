@@ -76,8 +76,6 @@ class UserEntry(msgspec.Struct, frozen=True, rename="kebab"):
 
 
 class ContextEntry(msgspec.Struct, frozen=True):
-    """A cluster, a user and a namespace that belong together."""
-
     cluster: str = ""
     namespace: str | None = None
     user: str = ""
@@ -116,15 +114,15 @@ class _Kubeconfig(msgspec.Struct, frozen=True, rename="kebab"):
     users: list[_NamedUser] | None = None
 
 
-def kubeconfig_files(given: Path | None, environment: Mapping[str, str]) -> list[Path]:
-    """The files that count: the one that is `given`, else those of KUBECONFIG, else that of the user.
+def kubeconfig_files(explicit_path: Path | None, environment: Mapping[str, str]) -> list[Path]:
+    """Return `explicit_path`, else the files of KUBECONFIG, else `~/.kube/config`.
 
     Raises BadKubeconfig if the given one does not exist. Others may be missing, as for kubectl.
     """
-    if given is not None:
-        if not given.exists():
-            raise BadKubeconfig(f"{given}: there is no such kubeconfig")
-        return [given]
+    if explicit_path is not None:
+        if not explicit_path.exists():
+            raise BadKubeconfig(f"{explicit_path}: there is no such kubeconfig")
+        return [explicit_path]
     listed = [Path(name) for name in environment.get("KUBECONFIG", "").split(os.pathsep) if name]
     return [path for path in listed or [Path.home() / ".kube" / "config"] if path.exists()]
 
@@ -151,11 +149,11 @@ def load_context(
     where = ", ".join(map(str, files))
     if not current and not overrides.cluster:
         problem = f"{where} names no current context" if files else "there is no kubeconfig"
-        raise NoKubeconfig(_with_context_hint(problem, contexts))
+        raise NoKubeconfig(_append_available_contexts(problem, contexts))
     chosen = contexts.get(current) if current else ContextEntry()
     if chosen is None:
         problem = f"there is no context {current!r} in {where}" if files else "there is no kubeconfig"
-        raise BadKubeconfig(_with_context_hint(problem, contexts))
+        raise BadKubeconfig(_append_available_contexts(problem, contexts))
     if overrides.cluster and overrides.cluster not in clusters:
         raise BadKubeconfig(f"there is no cluster {overrides.cluster!r} in {where or 'a kubeconfig'}")
     chosen = ContextEntry(
@@ -223,8 +221,7 @@ def read_credential_file(file: str) -> bytes:
         raise CredentialsFailed(f"{file}, which the kubeconfig names: {error.strerror}") from error
 
 
-def _with_context_hint(problem: str, contexts: Mapping[str, ContextEntry]) -> str:
-    """`problem`, with the contexts that there are."""
+def _append_available_contexts(problem: str, contexts: Mapping[str, ContextEntry]) -> str:
     if not contexts:
         return f"{problem}: name a file that has one with --kubeconfig FILE or in KUBECONFIG"
     return f"{problem}: choose one with --context NAME ({', '.join(sorted(contexts))})"

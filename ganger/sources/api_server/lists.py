@@ -57,7 +57,7 @@ class Collection(NamedTuple):
         return f"{root}{inside}/{self.kind.plural}"
 
     def field_selector(self, *, watch: bool = False) -> dict[str, str]:
-        """The part of a query that leaves out objects of no use.
+        """Return the query parameter that filters out routine Events; empty for other kinds.
 
         The Event `Started` shows a postStart hook. That is not worth a watch of every start.
         """
@@ -79,7 +79,7 @@ class Page(NamedTuple):
 
 
 class ListItem(NamedTuple):
-    """An observation, when it was made, and what the object is called."""
+    """One listed object: the time of its page, its observation, and its key."""
 
     at: int
     seen: Observation
@@ -87,7 +87,7 @@ class ListItem(NamedTuple):
 
 
 def fetch_page(client: ApiClient, collection: Collection, rest: str = "") -> Page:
-    """The first page, or the one that `rest` gets. Raises as `ApiClient.get`."""
+    """Fetch the first page, or the one for the continue token `rest`. Raises as `ApiClient.get`."""
     path = collection.path
     query: dict[str, str | int] = {"limit": PAGE_SIZE, **collection.field_selector()}
     answer = client.get(path, {**query, "continue": rest} if rest else query)

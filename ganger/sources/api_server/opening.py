@@ -37,7 +37,7 @@ from ganger.domain.workloads.undeclared_kinds import (
     undeclared_job_kind,
 )
 from ganger.sources.api_server.client import ApiClient
-from ganger.sources.api_server.discovery import served_kinds, unused_declaration_notes
+from ganger.sources.api_server.discovery import mismatched_job_kind_notes, served_kinds
 from ganger.sources.api_server.errors import ClusterError, RequestRefused
 from ganger.sources.api_server.identity import fetch_cluster_uid, fetch_minor_version
 from ganger.sources.api_server.kubeconfig import (
@@ -60,7 +60,7 @@ _WITH_READERS: Final = frozenset(map(normalize_kind, READER_OF))
 _SERVICE_ACCOUNT: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
 
-def find_access(
+def resolve_cluster_access(
     context: str | None = None,
     kubeconfig: Path | None = None,
     environment: Mapping[str, str] = os.environ,
@@ -80,8 +80,8 @@ def find_access(
     return apply_overrides(load_context(files, context, overrides), overrides)
 
 
-def kinds_to_read(access: ClusterAccess, declarations: Sequence[JobKind] = ()) -> list[Kind]:
-    """The kinds that an answer needs and that the cluster serves. Raises ClusterError."""
+def discover_needed_kinds(access: ClusterAccess, declarations: Sequence[JobKind] = ()) -> list[Kind]:
+    """Return the kinds that ganger reads and that the cluster serves. Raises ClusterError."""
     with closing(ApiClient(access)) as client:
         return needed_kinds(served_kinds(client, needed_api_groups(declarations)), declarations)
 
@@ -91,51 +91,51 @@ def needs_kind_discovery(word: str) -> bool:
     return bool(word) and find_kind(word) is None and normalize_kind(word) not in _WITH_READERS
 
 
-def expand_kind_name(access: ClusterAccess, asked: str) -> str:
-    """Return `sweep.example.com` for a short name or an irregular plural of that kind; else `asked`.
+def expand_kind_name(access: ClusterAccess, kind_word: str) -> str:
+    """Return `sweep.example.com` for a short name or an irregular plural of that kind; else `kind_word`.
 
     Of several kinds, it is the server's first, as in kubectl. Raises ClusterError.
     """
-    word, _, group = asked.lower().partition(".")
+    word, _, group = kind_word.lower().partition(".")
     with closing(ApiClient(access)) as client:
         served = [kind for kind in served_kinds(client, None) if group in ("", kind.group)]
-    if any(matches_kind_word(asked, kind.group, kind.name) for kind in served):
-        return asked
+    if any(matches_kind_word(kind_word, kind.group, kind.name) for kind in served):
+        return kind_word
     meant = (kind for kind in served if word in (kind.plural, *kind.short))
-    return next((kind.qualified_name.lower() for kind in meant), asked)
+    return next((kind.qualified_name.lower() for kind in meant), kind_word)
 
 
 @contextmanager
-def open_cluster(
+def open_live_cluster_source(
     context: str | None = None,
     kubeconfig: Path | None = None,
     *,
     namespace: str | None = None,
     overrides: Overrides = NO_OVERRIDES,
     tally: ReadTally | None = None,
-    asked: str = "",
+    kind_word: str = "",
     with_owners: bool = False,
     also: Sequence[str] = (),
 ) -> Iterator[ObservationSource]:
-    """Yield a Source with all that an answer needs of a running cluster. The cluster is only read.
+    """Yield the objects of a running cluster that an answer needs, as a source. It is only read.
 
     `context` and `kubeconfig` are as for kubectl. Everything is read in all namespaces; where that is not
     allowed, in `namespace` alone, or in that of the context. What could not be read, and which rule of RBAC
     would allow it, is in `lacks`. `tally` counts the objects.
 
-    The kind that a user's word `asked` means is read too, whichever it is. If it has no reader of its own,
-    so are all such kinds that own something. `with_owners` is for a dump: owners of any kind are read, and
-    the kinds that the words in `also` mean.
+    The kind that a user's word `kind_word` means is read too, whichever it is. If it has no reader of its
+    own, so are all such kinds that own something. `with_owners` is for a dump: owners of any kind are read,
+    and the kinds that the words in `also` mean.
 
     Raises ClusterError, with one line on what is wrong and what to do, also while the source is read.
     """
-    access = find_access(context, kubeconfig, overrides=overrides)
+    access = resolve_cluster_access(context, kubeconfig, overrides=overrides)
     with closing(ApiClient(access)) as client:
         namespace, tally = namespace or access.namespace, tally or ReadTally()
         groups = needed_api_groups(tally.declarations)
-        served = served_kinds(client, None if needs_kind_discovery(asked) or with_owners else groups)
+        served = served_kinds(client, None if needs_kind_discovery(kind_word) or with_owners else groups)
         needed = needed_kinds((kind for kind in served if kind.group in groups), tally.declarations)
-        tally.notes += unused_declaration_notes(client, tally.declarations, needed)
+        tally.notes += mismatched_job_kind_notes(client, tally.declarations, needed)
         known = {kind.resource for kind in needed}
         further = [
             kind for kind in served if not (kind.resource in known or is_secret_or_config_map(kind.name))
@@ -145,11 +145,11 @@ def open_cluster(
             for kind in further
             if kind.namespaced and (with_owners or undeclared_job_kind(kind.group, kind.name))
         ]
-        meant = [kind for kind in others if matches_kind_word(asked, kind.group, kind.name)]
-        named = {kind for word in also for kind in _kinds_to_save(word, served)}
+        meant = [kind for kind in others if matches_kind_word(kind_word, kind.group, kind.name)]
+        named = {kind for word in also for kind in _resolve_also_flag_kinds(word, served)}
         meant += [kind for kind in further if kind in named]
         begun, lacks = _fetch_first_pages(client, [*meant, *needed], namespace)
-        moments = _list_observations(client, begun, tally)
+        moments = _list_all_as_observations(client, begun, tally)
         if meant or with_owners:
             moments = _append_owner_objects(
                 client, moments, [kind for kind in others if kind not in meant], tally
@@ -170,21 +170,21 @@ def open_cluster(
         )
 
 
-def _kinds_to_save(word: str, served: Sequence[Kind]) -> list[Kind]:
+def _resolve_also_flag_kinds(word: str, served: Sequence[Kind]) -> list[Kind]:
     """The kinds that a word after `--also` means. Raises ClusterError if there is none, or it is private."""
     name, _, group = word.lower().partition(".")
-    found = [kind for kind in served if matches_kind_word(word, kind.group, kind.name)] or [
+    kinds = [kind for kind in served if matches_kind_word(word, kind.group, kind.name)] or [
         kind for kind in served if group in ("", kind.group) and name in (kind.plural, *kind.short)
     ]
-    if any(is_secret_or_config_map(kind.name) for kind in found):
+    if any(is_secret_or_config_map(kind.name) for kind in kinds):
         raise ClusterError(f'--also: Invalid value: "{word}": a dump never has Secrets or ConfigMaps')
-    if not found:
+    if not kinds:
         names = {
             kind.name.lower(): kind.resource for kind in served if not is_secret_or_config_map(kind.name)
         }
         hint = "".join(f"; did you mean {names[each]}?" for each in get_close_matches(name, names, 1))
         raise ClusterError(f'--also: Invalid value: "{word}": the server has no such resource type{hint}')
-    return found
+    return kinds
 
 
 def _fetch_first_pages(
@@ -233,7 +233,6 @@ def _fetch_first_pages(
 
 
 def _first_page_if_allowed(client: ApiClient, collection: Collection) -> Page | None:
-    """The first page of `collection`; None if it is forbidden."""
     try:
         return fetch_page(client, collection)
     except RequestRefused as error:
@@ -245,7 +244,7 @@ def _first_page_if_allowed(client: ApiClient, collection: Collection) -> Page | 
 def _append_owner_objects(
     client: ApiClient, moments: Iterator[TimedObservation], others: Sequence[Kind], tally: ReadTally
 ) -> Iterator[TimedObservation]:
-    """`moments`, then the objects of those `others` that own something, in the namespaces where they do."""
+    """Yield `moments`, then the objects of the `others` kinds that own some, in those namespaces."""
     unread = {(kind.group, kind.name): kind for kind in others}
     done: set[Collection] = set()
     at = 0
@@ -267,10 +266,10 @@ def _append_owner_objects(
         if not begun:
             return
         done.update(wanted)
-        moments = _list_observations(client, begun, tally)
+        moments = _list_all_as_observations(client, begun, tally)
 
 
-def _list_observations(
+def _list_all_as_observations(
     client: ApiClient, begun: list[tuple[Collection, Page]], tally: ReadTally
 ) -> Iterator[TimedObservation]:
     at = 0
@@ -278,7 +277,7 @@ def _list_observations(
         kind = collection.kind
         for listed in list_all_objects(client, collection, first):
             at = max(at, listed.at)
-            tally.count_object(kind.group, kind.name, listed.name, is_job=True)
+            tally.count_and_check_needed(kind.group, kind.name, listed.name, is_job=True)
             yield TimedObservation(at, listed.seen, f"{kind.resource} {listed.name}")
 
 
@@ -313,7 +312,7 @@ _MAX_LEASES: Final = 10
 def append_scheduler_leases(
     client: ApiClient, moments: Iterator[TimedObservation], tally: ReadTally
 ) -> Iterator[TimedObservation]:
-    """`moments`, then the Lease of each unknown scheduler of their Pods, if it has a policy.
+    """Yield `moments`, then the Lease of each unknown scheduler of their Pods, if it has a policy.
 
     An answer that lacks a Lease notes that itself, so one that is missing or forbidden needs no note.
     """
@@ -326,7 +325,7 @@ def append_scheduler_leases(
     unknown = [name for name in names if name != DEFAULT_SCHEDULER and adapter_for_scheduler(name) is None]
     for name in unknown[:_MAX_LEASES]:
         try:
-            lease = client.get_as(f"{LEASES}/{name}", msgspec.Raw)
+            lease = client.get_and_decode(f"{LEASES}/{name}", msgspec.Raw)
         except RequestRefused as error:
             if error.code not in (HTTPStatus.FORBIDDEN, HTTPStatus.NOT_FOUND):
                 tally.notes.append(f"the Lease of the scheduler {name} could not be read: {error}")

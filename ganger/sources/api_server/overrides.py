@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, repr=False)
 class Overrides:
-    """Each field is named for its flag, and is empty if that is not given."""
+    """The values of kubectl's flags that override a kubeconfig. A flag that is not given is empty."""
 
     as_group: tuple[str, ...] = ()
     as_uid: str = ""

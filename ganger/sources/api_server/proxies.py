@@ -13,12 +13,14 @@ from ganger.sources.http_client.socks import SOCKS_SCHEMES
 from ganger.sources.http_client.urls import is_loopback_host, parse_url
 
 
-def proxy_for(server: SplitResult, given: str | None, environment: Mapping[str, str]) -> SplitResult | None:
-    """The proxy that leads to `server`: the one that is `given`, else that of the environment; None for none.
+def proxy_for(
+    server: SplitResult, configured: str | None, environment: Mapping[str, str]
+) -> SplitResult | None:
+    """Return the proxy for `server`: the `configured` one, else the environment's; None for none.
 
     Raises BadKubeconfig for a proxy of a kind that is not supported.
     """
-    url = given
+    url = configured
     if not url and not _bypasses_proxy(
         server.hostname or "", server.port, _env_value(environment, "no_proxy")
     ):

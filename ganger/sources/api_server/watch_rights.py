@@ -1,4 +1,4 @@
-"""Finds out how much of a cluster a user may follow."""
+"""Finds out which namespaces and resources of a cluster a user may list and watch."""
 
 from collections.abc import Sequence
 from contextlib import closing
@@ -25,23 +25,23 @@ class WatchRights(NamedTuple):
 
 
 def probe_watch_rights(
-    client: ApiClient, asked: Sequence[str], own: str, declarations: Sequence[JobKind] = ()
+    client: ApiClient, requested: Sequence[str], own_namespace: str, declarations: Sequence[JobKind] = ()
 ) -> WatchRights | None:
-    """Return what the user may watch of the `asked` namespaces, or of all; None if not even their Pods.
+    """Return what the user may watch of the `requested` namespaces, or of all; None if not even their Pods.
 
-    If none is asked for and the whole cluster is forbidden, it is the user's `own` namespace.
+    If none is asked for and the whole cluster is forbidden, it is the user's `own_namespace` namespace.
     Raises ClusterError.
     """
-    if not _is_forbidden(client, Collection(POD)):
-        return WatchRights(asked)
-    namespaces = asked or [own]
-    if any(_is_forbidden(client, Collection(POD, each)) for each in namespaces):
+    if not _is_list_or_watch_forbidden(client, Collection(POD)):
+        return WatchRights(requested)
+    namespaces = requested or [own_namespace]
+    if any(_is_list_or_watch_forbidden(client, Collection(POD, each)) for each in namespaces):
         return None
     kinds = needed_kinds(served_kinds(client, needed_api_groups(declarations)), declarations)
     read_in: dict[Kind, str | None] = {}
     for kind in kinds:
         places: Sequence[str | None] = namespaces if kind.namespaced else [None]
-        if all(_is_forbidden(client, Collection(kind, place)) for place in places):
+        if all(_is_list_or_watch_forbidden(client, Collection(kind, place)) for place in places):
             read_in[kind] = None
         elif kind.namespaced:
             read_in[kind] = " and ".join(namespaces)
@@ -51,7 +51,7 @@ def probe_watch_rights(
     )
 
 
-def _is_forbidden(client: ApiClient, collection: Collection) -> bool:
+def _is_list_or_watch_forbidden(client: ApiClient, collection: Collection) -> bool:
     """Whether `list` or `watch` is forbidden. The recorder retries and reports any other refusal."""
     try:
         version = fetch_resource_version(client, collection)

@@ -89,7 +89,7 @@ def watch_list(client: ApiClient, collection: Collection) -> Iterator[WatchEvent
 
 def fetch_resource_version(client: ApiClient, collection: Collection) -> str:
     """The version that the storage of `collection` has reached. Raises as `ApiClient.get`."""
-    return client.get_as(collection.path, _Versioned, {"limit": 1}).metadata.resource_version
+    return client.get_and_decode(collection.path, _Versioned, {"limit": 1}).metadata.resource_version
 
 
 def parse_resource_version(version: str) -> int:

@@ -23,7 +23,7 @@ NO_OBJECT: Final = msgspec.Raw(b"null")
 
 
 class AuditedRequest(msgspec.Struct, frozen=True, array_like=True, gc=False, kw_only=True):
-    """A request, or a stage of one. `at` is when the API server received it, in microseconds.
+    """One API request in an audit log. `at` is when the API server received it, in microseconds.
 
     `carried_out` is false for what was refused, only tried, or is not complete in this entry.
     `sent` and `answer` are JSON: what was asked for, and the object that came of it or a Status; null where
@@ -215,8 +215,8 @@ def _request_from_audit_event(event: _AuditEvent) -> AuditedRequest:
         name=about.name,
         uid=about.uid,
         user="" if event.user is None else event.user.username,
-        sent=_one_line_object(event.request_object),
-        answer=_one_line_object(event.response_object),
+        sent=_json_object_on_one_line(event.request_object),
+        answer=_json_object_on_one_line(event.response_object),
         cut=_is_truncated(event.annotations)
         or _is_json_string(event.request_object)
         or _is_json_string(event.response_object),
@@ -225,7 +225,7 @@ def _request_from_audit_event(event: _AuditEvent) -> AuditedRequest:
 
 
 def _request_from_gcp_entry(entry: _LogEntry) -> Iterator[AuditedRequest]:
-    """Parse such as `io.k8s.core.v1.pods.binding.create` of `core/v1/namespaces/default/pods/a/binding`."""
+    """Yield the request in a Google Cloud `LogEntry`, parsed from its method and resource name."""
     payload = entry.proto_payload
     api_group, *path = payload.resource_name.split("/")
     rest = path[1:]
@@ -246,8 +246,8 @@ def _request_from_gcp_entry(entry: _LogEntry) -> Iterator[AuditedRequest]:
         namespace=namespace,
         name=name,
         user="" if caller is None else caller.principal_email,
-        sent=_one_line_object(payload.request),
-        answer=_one_line_object(payload.response),
+        sent=_json_object_on_one_line(payload.request),
+        answer=_json_object_on_one_line(payload.response),
         cut=_is_truncated(entry.labels),
         cluster="/".join(
             filter(None, (labels.get(part) for part in ("project_id", "location", "cluster_name")))
@@ -256,11 +256,10 @@ def _request_from_gcp_entry(entry: _LogEntry) -> Iterator[AuditedRequest]:
 
 
 def _has_dry_run_option(sent: msgspec.Raw) -> bool:
-    """Whether the DeleteOptions in `sent` ask for a dry run."""
     return _DRY_RUN.search(bytes(sent)) is not None
 
 
-def _one_line_object(found: msgspec.Raw) -> msgspec.Raw:
+def _json_object_on_one_line(found: msgspec.Raw) -> msgspec.Raw:
     """An object on one line; null if there is a text or a list in its place."""
     text = bytes(found)
     return msgspec.Raw(text.replace(b"\n", b" ")) if text.startswith(b"{") else NO_OBJECT

@@ -119,7 +119,7 @@ class _Answer(_Item):
 
     items: list[_Item] | None = None
 
-    def shows_removal(self, verb: str) -> bool:
+    def shows_object_is_gone(self, verb: str) -> bool:
         """Whether the object was deleted, and no finalizer or grace period blocks its removal."""
         metadata = self.metadata
         deleted = verb == "delete" or metadata.deletion_timestamp is not None
@@ -149,7 +149,7 @@ _T = TypeVar("_T")
 
 
 class _BoundedDict(dict[str, _T]):
-    """A dict that retains only its newest entries."""
+    """A dict that retains only its newest `MAX_REMEMBERED` entries."""
 
     def __setitem__(self, key: str, value: _T) -> None:
         super().__setitem__(key, value)
@@ -170,7 +170,7 @@ class FollowedObjects:
         self._unnamed: _BoundedDict[_Unnamed] = _BoundedDict()
         """By `namespace/prefix`."""
 
-    def observe(self, request: AuditedRequest) -> Iterator[_Seen]:
+    def observations_from_request(self, request: AuditedRequest) -> Iterator[_Seen]:
         """Yield the observations from `request`, which was carried out on one of the `resources`."""
         place = ObjectAddress(request.api_group, request.resource, request.namespace, request.name)
         try:
@@ -206,17 +206,16 @@ class FollowedObjects:
     def _apply_response_object(
         self, place: ObjectAddress, request: AuditedRequest, answer: _Answer
     ) -> Iterator[_Seen]:
-        """Yield the observations from an object as it was after a request."""
         uid, version = answer.metadata.uid, int(answer.metadata.resource_version or 0)
-        known = self._known.get(place)
-        if answer.shows_removal(request.verb):
+        previous = self._known.get(place)
+        if answer.shows_object_is_gone(request.verb):
             self._ended[uid] = None
-            if known is not None and not known.has_other_uid(uid):
+            if previous is not None and not previous.has_other_uid(uid):
                 yield self._remove_object(place)
             return
-        if not version or uid in self._ended or (known is not None and version <= known.version):
+        if not version or uid in self._ended or (previous is not None and version <= previous.version):
             return  # a dry run, or nothing that is new
-        if known is not None and not known.uid:
+        if previous is not None and not previous.uid:
             uid = ""  # it would look like another object
         yield self._store_object(place, _Followed(uid, version, bytes(request.answer)))
         for early in self._early.pop(uid, ()):
@@ -225,34 +224,34 @@ class FollowedObjects:
     def _apply_request_body(self, place: ObjectAddress, request: AuditedRequest) -> Iterator[_Seen]:
         """Yield the observations from a request whose response is not in the log."""
         sent = msgspec.json.decode(request.sent)
-        known = self._known.get(place)
+        previous = self._known.get(place)
         if sent is None:
-            if known is None and place.name and place[:2] in FOREIGN_GANGS:  # its Pods refer to it
+            if previous is None and place.name and place[:2] in FOREIGN_GANGS:  # its Pods refer to it
                 yield self._store_object(place, _Followed("", 0, _object_from_request(place, request.at, {})))
             return
         uid = request.uid or (sent.get("metadata") or {}).get("uid") or ""
-        if known is None and place[:2] == _PODS and _is_scheduler_request(request, sent):
-            yield from self._match_unnamed_pod(place)
-            known = self._known.get(place)
-        if known is not None and not known.has_other_uid(uid):
-            body = _object_after_request(msgspec.json.decode(known.body), request, sent)
+        if previous is None and place[:2] == _PODS and _is_binding_or_unschedulable(request, sent):
+            yield from self._match_generate_name_pod(place)
+            previous = self._known.get(place)
+        if previous is not None and not previous.has_other_uid(uid):
+            body = _object_after_request(msgspec.json.decode(previous.body), request, sent)
             if body is not None:
-                yield self._store_object(place, known._replace(body=msgspec.json.encode(body)))
+                yield self._store_object(place, previous._replace(body=msgspec.json.encode(body)))
         elif uid:
             self._early[uid] = [*self._early.get(uid, ())[-4:], request]
         elif request.verb == "create" and not request.subresource and place.name:
             yield self._store_object(place, _Followed("", 0, _object_from_request(place, request.at, sent)))
         elif request.verb == "create" and not request.subresource and place[:2] == _PODS:
-            self._remember_unnamed_pod(request, sent)
+            self._remember_generate_name_pod(request, sent)
 
-    def _remember_unnamed_pod(self, request: AuditedRequest, sent: dict[str, Any]) -> None:
+    def _remember_generate_name_pod(self, request: AuditedRequest, sent: dict[str, Any]) -> None:
         key = f"{request.namespace}/{sent['metadata']['generateName'][:_LONGEST_PREFIX]}"
         before = self._unnamed.pop(key, _Unnamed(sent, deque()))
         before.times.append(request.at)
         self._unnamed[key] = before if before.sent == sent else before._replace(sent=None)
 
-    def _match_unnamed_pod(self, place: ObjectAddress) -> Iterator[_Seen]:
-        """The Pod at `place`, if it is one of those that were created without a name."""
+    def _match_generate_name_pod(self, place: ObjectAddress) -> Iterator[_Seen]:
+        """Yield the Pod at `place`, if it matches an earlier create request with a `generateName`."""
         key = f"{place.namespace}/{place.name[:-_RANDOM_LETTERS]}"
         if key in self._unnamed:
             sent, times = self._unnamed[key]
@@ -288,7 +287,7 @@ class FollowedObjects:
 def _object_after_request(
     body: dict[str, Any], request: AuditedRequest, sent: dict[str, Any]
 ) -> dict[str, Any] | None:
-    """An object of which `body` is known, after a request without an answer; None if nothing follows."""
+    """Apply a request without a logged response to the object `body`; None if it changes nothing."""
     if request.subresource == "binding":
         return apply_strategic_merge(body, {"spec": {"nodeName": sent["target"]["name"]}})
     if request.verb == "patch":
@@ -300,8 +299,7 @@ def _object_after_request(
     return {**sent, "metadata": {**body["metadata"], **sent["metadata"]}}
 
 
-def _is_scheduler_request(request: AuditedRequest, sent: dict[str, Any]) -> bool:
-    """Whether a request binds a Pod, or reports why it is not scheduled."""
+def _is_binding_or_unschedulable(request: AuditedRequest, sent: dict[str, Any]) -> bool:
     conditions = (sent.get("status") or {}).get("conditions") or ()
     return request.subresource == "binding" or any(
         (each.get("type"), each.get("status")) == ("PodScheduled", "False") for each in conditions
@@ -355,7 +353,6 @@ _REPLACED_LISTS: Final = ("containerStatuses", "initContainerStatuses")
 
 
 def apply_strategic_merge(body: Mapping[str, Any], patch: Mapping[str, Any]) -> dict[str, Any]:
-    """`body` with the fields of `patch`."""
     merged = {} if patch.get("$patch") == "replace" else dict(body)
     for field, value in patch.items():
         if field.startswith("$"):

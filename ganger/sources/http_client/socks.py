@@ -14,7 +14,7 @@ _PORT: Final = 1080
 
 
 def connect_by_socks(proxy: SplitResult, host: str, port: int, timeout_s: float) -> socket.socket:
-    """A connection to `host`, whose name the proxy looks up. Raises OSError."""
+    """Open a connection to `host` through a SOCKS proxy, which resolves the name. Raises OSError."""
     connection = socket.create_connection((proxy.hostname, proxy.port or _PORT), timeout_s)
     try:
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

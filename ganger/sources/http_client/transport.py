@@ -34,7 +34,7 @@ from urllib3.util.ssltransport import SSLTransport
 from ganger.domain.kube.url_masking import mask_secrets
 from ganger.sources.http_client.bursts import BurstReader
 from ganger.sources.http_client.socks import SOCKS_SCHEMES, connect_by_socks
-from ganger.sources.http_client.urls import basic_authorization, origin_of, parse_url, user_and_password
+from ganger.sources.http_client.urls import basic_auth_header_value, origin_of, parse_url, user_and_password
 
 CONNECT_TIMEOUT_S: Final = 10
 
@@ -63,7 +63,7 @@ class Connections:
             self.pools = PoolManager(maxsize=size)
         else:
             login = (
-                {"Proxy-Authorization": basic_authorization(*user_and_password(proxy))}
+                {"Proxy-Authorization": basic_auth_header_value(*user_and_password(proxy))}
                 if proxy.username
                 else {}
             )
@@ -209,13 +209,13 @@ class Transport:
 
         `target` is a path with its query, below the path of the server. No byte for `patience_s` seconds is
         an error. A request that is `repeatable` is sent again if its idle connection turns out to be closed.
-        Raises NoAnswer, NoWay.
+        Raises NoAnswer, NoRoute.
         """
         sent = HTTPHeaderDict({"User-Agent": "ganger"})
         for name, value in headers:
             sent.add(name, value.encode().decode("latin-1"))  # UTF-8 on the wire, as Go sends it
         if self._server.username and self._server.scheme == "https":
-            sent.setdefault("Authorization", basic_authorization(*user_and_password(self._server)))
+            sent.setdefault("Authorization", basic_auth_header_value(*user_and_password(self._server)))
         path, _, query = target.partition("?")
         url = self._server._replace(path=self._server.path.rstrip("/") + path, query=query)
         for _ in range(MAX_REDIRECTS + 1):
@@ -244,7 +244,7 @@ class Transport:
             raise NoRoute("is not asked any more")
         may_repeat, began = repeatable and bool(self._connections.open), time.monotonic()
         try:
-            with _errors_as_no_answer():
+            with _wrap_connection_errors():
                 pool = self._connections.pools.connection_from_url(origin_of(url))
                 is_forwarded = pool.proxy is not None and url.scheme == "http"  # https gets a tunnel
                 target = urlunsplit(("", "", url.path or "/", url.query, ""))
@@ -278,13 +278,13 @@ class Transport:
 
 def read_body(response: BaseHTTPResponse) -> bytes:
     """The whole body, without its compression. Raises NoAnswer."""
-    with _errors_as_no_answer():
+    with _wrap_connection_errors():
         return response.read()
 
 
 def stream_body(response: BaseHTTPResponse, *, in_bursts: bool = False) -> Iterator[bytes]:
     """The body as it comes; `in_bursts`, some hundredths of a second later, for less cpu. Raises NoAnswer."""
-    with _errors_as_no_answer(), response:
+    with _wrap_connection_errors(), response:
         if in_bursts:
             # Only below the chunks of HTTP can one see whether more has arrived. urllib3 has no hook there.
             below = response._fp  # type: ignore[attr-defined]
@@ -318,7 +318,7 @@ def _redirect_target(url: SplitResult, location: str, method: str, status: int) 
 
 
 @contextmanager
-def _errors_as_no_answer() -> Iterator[None]:
+def _wrap_connection_errors() -> Iterator[None]:
     try:
         yield
     except (HTTPError, HTTPException, OSError, ValueError) as error:
@@ -326,7 +326,7 @@ def _errors_as_no_answer() -> Iterator[None]:
 
 
 def _unwrap_error(error: BaseException) -> BaseException:
-    """The error that urllib3 has wrapped in its own."""
+    """Return the error that urllib3 has wrapped in its own."""
     if not isinstance(error, HTTPError | ProxyFailed):
         return error
     inner = next((each for each in error.args if isinstance(each, Exception)), error.__cause__)

@@ -29,8 +29,7 @@ def user_and_password(url: SplitResult) -> tuple[bytes, bytes]:
     return unquote_to_bytes(url.username or ""), unquote_to_bytes(url.password or "")
 
 
-def basic_authorization(user: bytes, password: bytes) -> str:
-    """The value of a header that has a user and a password (RFC 7617)."""
+def basic_auth_header_value(user: bytes, password: bytes) -> str:
     return f"Basic {b64encode(user + b':' + password).decode()}"
 
 

@@ -39,21 +39,23 @@ class AuditLog:
 
 
 @contextmanager
-def open_audit_log(entries: Iterable[bytes], name: str, own: Iterable[Kind] = ()) -> Iterator[AuditLog]:
-    """The audit log in `entries`, which messages call `name`. It is read to its end first.
+def open_audit_log(
+    entries: Iterable[bytes], name: str, declared_kinds: Iterable[Kind] = ()
+) -> Iterator[AuditLog]:
+    """Parse and sort all `entries`, and yield them as an audit log that messages call `name`.
 
     Raises BadRequest if it is of several clusters, or has nothing about scheduling.
     """
     omissions, resources = (
         AuditLogOmissions(),
-        RESOURCES | {(kind.group, kind.plural): kind.name for kind in own},
+        RESOURCES | {(kind.group, kind.plural): kind.name for kind in declared_kinds},
     )
     clusters: set[str] = set()
     with RequestsByTime() as requests:
         for request in chain.from_iterable(map(parse_audit_entry, entries)):
             if request is None:
                 omissions.count_truncated_entry()
-            elif (request.api_group, request.resource) in resources and _changed_its_object(request):
+            elif (request.api_group, request.resource) in resources and _is_successful_write(request):
                 requests.add(request)
                 if (request.api_group, request.resource) in SCHEDULING_RESOURCES:
                     omissions.count_request(request)
@@ -66,13 +68,15 @@ def open_audit_log(entries: Iterable[bytes], name: str, own: Iterable[Kind] = ()
             )
         objects = FollowedObjects(resources)
         observed = (
-            (request.at, place, seen) for request in requests for place, seen in objects.observe(request)
+            (request.at, place, seen)
+            for request in requests
+            for place, seen in objects.observations_from_request(request)
         )
         yield AuditLog(observed, tuple(omissions.describe_omissions()))
 
 
-def _changed_its_object(request: AuditedRequest) -> bool:
-    """Whether a request has changed its object. A token or a scale is another object."""
+def _is_successful_write(request: AuditedRequest) -> bool:
+    """Whether a request has changed its own object. A token or a scale is another object."""
     about = (request.api_group, request.resource)
     if about not in SCHEDULING_RESOURCES and request.subresource not in ("", "status"):
         return False
@@ -111,11 +115,9 @@ class AuditLogOmissions:
         """Whether the log describes the Nodes that it names."""
 
     def count_truncated_entry(self) -> None:
-        """Count an entry that cannot be read to its end."""
         self._cut += 1
 
     def count_request(self, request: AuditedRequest) -> None:
-        """Count a request about an object that matters for scheduling."""
         self._first = min(self._first, request.at)
         self._cut += request.cut
         resource = (request.api_group, request.resource)
@@ -186,7 +188,7 @@ _PLURALS: Final = {
 
 
 def _format_plural_kind(resource: _Resource) -> str:
-    """Return a name such as `LoadPods` or `PodGroups of Volcano`."""
+    """Return a name such as `Pods` or `PodGroups of Volcano`."""
     kind = FOREIGN_GANGS.get(resource)
     adapter = None if kind is None else adapter_for_kind(resource[0], kind)
     return _PLURALS[resource] if adapter is None else f"{kind}s of {adapter.system}"

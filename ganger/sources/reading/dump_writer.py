@@ -44,7 +44,7 @@ from ganger.domain.workloads.trimming.trimmed_objects import (
 from ganger.domain.workloads.undeclared_kinds import undeclared_job_kind
 from ganger.domain.workloads.user_job_kinds import job_kind_to_manifest
 from ganger.sources.reading.files import ObservationSource
-from ganger.sources.saved.dumps import DUMP_FIELD, AskedKind, DumpFacts
+from ganger.sources.saved.dumps import DUMP_FIELD, AskedKind, DumpMetadata
 
 
 def write_dump(
@@ -74,7 +74,7 @@ def write_dump(
         for text in texts.values():
             file.write(separator + text)
             separator = b",\n"
-    facts = DumpFacts(
+    facts = DumpMetadata(
         time=rfc3339(at),
         cluster=source.cluster,
         minor_version=source.minor,
@@ -104,7 +104,7 @@ def trim_for_dump(seen: Observation, readers: ReadersByKind = READER_OF) -> dict
     name, text = (seen.api_group, seen.kind), as_json(seen.object)
     reader = readers.get(f"{seen.kind}.{seen.api_group}")
     declared = reader.declared if reader else DECLARED.get(name) or undeclared_job_kind(*name)
-    body, read_fields = decode_exactly(text), _fields_to_dump(*name, declared)
+    body, read_fields = decode_exactly(text), _field_tree_to_dump(*name, declared)
     if name in EVENTS and verdict_from_event(event := decode_as(text, TrimmedEvent)) is None:
         if not may_be_worth_storing(event):
             return None
@@ -120,12 +120,16 @@ def trim_for_dump(seen: Observation, readers: ReadersByKind = READER_OF) -> dict
 
 
 @cache
-def _fields_to_dump(api_group: str, kind: str, declared: ReadKind | None) -> Fields:
+def _field_tree_to_dump(api_group: str, kind: str, declared: ReadKind | None) -> Fields:
     """Return the fields of a kind. Of one that nothing reads, such as an owner, these are the metadata."""
     name, adapter = (api_group, kind), adapter_for_kind(api_group, kind)
     own_annotations = () if declared is None else (*declared.annotations, ADMISSION_GATES, INFER_GANG)
     lists = [
-        *(_builtin_field_lists(SCHEDULING_KINDS_BY_NAME[name]) if name in SCHEDULING_KINDS_BY_NAME else ()),
+        *(
+            _field_trees_of_builtin_kind(SCHEDULING_KINDS_BY_NAME[name])
+            if name in SCHEDULING_KINDS_BY_NAME
+            else ()
+        ),
         fields_of_struct(TrimmedEvent) if name in EVENTS else {},
         {} if declared is None else declared.kept,
         {} if adapter is None else fields_of_struct(adapter.form),
@@ -138,7 +142,7 @@ def _fields_to_dump(api_group: str, kind: str, declared: ReadKind | None) -> Fie
     return {**body, **fields("apiVersion kind", metadata=metadata)}
 
 
-def _builtin_field_lists(kind: Kind) -> list[Fields]:
+def _field_trees_of_builtin_kind(kind: Kind) -> list[Fields]:
     if kind is POD:
         return [fields_of_struct(TrimmedPod), fields_of_struct(SizedPod), TROUBLE_FIELDS]
     if kind is NODE:

@@ -39,10 +39,10 @@ from ganger.domain.workloads.user_job_kinds import (
     parse_job_kinds,
 )
 from ganger.sources.audit.entries import is_audit_log
-from ganger.sources.saved.dumps import infer_absent_device_classes, kinds_listed_as_empty, read_dump_facts
+from ganger.sources.saved.dumps import infer_absent_device_classes, kinds_listed_as_empty, read_dump_metadata
 from ganger.sources.saved.limits import MOST_OF_OBJECT
-from ganger.sources.saved.mapped_text import release_mapped_pages, with_page_release
-from ganger.sources.saved.messages import LOGS_MARKER, SAVE_AGAIN, describe_unreadable_file
+from ganger.sources.saved.mapped_text import iter_releasing_mapped_pages, release_mapped_pages
+from ganger.sources.saved.messages import LOGS_MARKER, SAVE_AGAIN, diagnose_file_without_objects
 from ganger.sources.saved.objects import SavedObject
 from ganger.sources.saved.reader import SavedFile, SavedFiles, is_folder_or_archive, read_saved_files
 from ganger.store.errors import BadArchive
@@ -97,28 +97,28 @@ _fields: Final = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 
 
 class ListedObject(msgspec.Struct, frozen=True, gc=False):
-    """An object as JSON, and as plain data at least the fields that name it or have times."""
+    """A saved object as JSON `text`. `heading` has at least its name and time fields, decoded."""
 
     heading: dict[str, Any]
     text: msgspec.Raw
     place: str
 
 
-def listed_objects(saved: SavedObject) -> Iterator[ListedObject]:
-    """`saved`, or the objects in it if it is a list or an export of kube-scheduler-simulator."""
+def expand_into_objects(saved: SavedObject) -> Iterator[ListedObject]:
+    """Yield `saved`, or its items if it is a list or an export of kube-scheduler-simulator."""
     as_json = saved if saved.encoded is None else replace(saved, content=memoryview(saved.encoded))
-    if (found := parse_heading_only(as_json)) is not None:
+    if (found := parse_name_and_times_only(as_json)) is not None:
         yield found
         return
     for value in saved.manifests():
         is_export = "kind" not in value and value.keys() & _EXPORTED.keys()
         for body, place in (
-            _simulator_export_items(value, saved.source) if is_export else [(value, saved.place)]
+            _simulator_export_items(value, saved.source) if is_export else [(value, saved.file_location)]
         ):
             yield ListedObject(body, msgspec.Raw(msgspec.json.encode(to_plain_json(body))), place)
 
 
-def parse_heading_only(saved: SavedObject) -> ListedObject | None:
+def parse_name_and_times_only(saved: SavedObject) -> ListedObject | None:
     """Decode only the name and times of `saved`; None unless it is JSON with a kind and a name."""
     if isinstance(saved.content, dict) or len(saved.content) > MOST_OF_OBJECT:
         return None
@@ -133,11 +133,10 @@ def parse_heading_only(saved: SavedObject) -> ListedObject | None:
         heading |= implied
     if implied and implied != _POD_TYPE_META:  # a Pod is read without them, so its text needs no copy
         text = msgspec.Raw(msgspec.json.encode(implied)[:-1] + b"," + bytes(text).lstrip()[1:])
-    return ListedObject(heading, text, saved.place) if "kind" in heading else None
+    return ListedObject(heading, text, saved.file_location) if "kind" in heading else None
 
 
 def with_default_namespace(listed: ListedObject, namespace: str) -> ListedObject:
-    """`listed`, which has a name, in `namespace` if it names none and its kind needs one."""
     if listed.heading["metadata"].get("namespace") or listed.heading["kind"] in _CLUSTER_SCOPED_KINDS:
         return listed
     heading, fields = listed.heading, _fields(listed.text)
@@ -186,8 +185,8 @@ class ReadTally:
     declarations: Sequence[JobKind] = ()
     _seen: set[tuple[str, str]] = field(default_factory=set)
 
-    def count_object(self, api_group: str, kind: str, name: str, *, is_job: bool = False) -> bool:
-        """Count an object, and return whether it is read. One of any kind is, if it `is_job`."""
+    def count_and_check_needed(self, api_group: str, kind: str, name: str, *, is_job: bool = False) -> bool:
+        """Count an object, and return whether it is to be read. One of any kind is, if it `is_job`."""
         wanted = is_job or is_needed_kind(api_group, kind) or self.is_kind_declared(api_group, kind)
         if (kind, name) not in self._seen:
             self._seen.add((kind, name))
@@ -196,8 +195,8 @@ class ReadTally:
                 self.on_count(len(self._seen))
         return wanted
 
-    def add_if_declaration(self, listed: ListedObject) -> bool:
-        """Add `listed` to `declarations` if it is one; return whether it is. Raises BadRequest."""
+    def add_if_job_kind_declaration(self, listed: ListedObject) -> bool:
+        """Add `listed` to the declared job kinds if it is one; return whether it is. Raises BadRequest."""
         if found := is_job_kind_manifest(listed.heading):
             in_file = parse_job_kinds([(msgspec.json.decode(listed.text), listed.place)])
             self.declarations = (*in_file, *self.declarations)  # the later one counts, which is the user's
@@ -224,7 +223,7 @@ class TimedObservation(msgspec.Struct, frozen=True, gc=False):
 
 @dataclass(frozen=True)
 class ObservationSource:
-    """Observations in their order, to be read once. `cluster`, `kind` and `lacks` are for ClusterObserved.
+    """The observed objects of a file or a cluster, in order, to be read once.
 
     `if_empty` is the error if neither this source nor another one has anything.
     """
@@ -268,28 +267,30 @@ _CHANGES: Final[dict[str, Change]] = {"Add": "ADDED", "Update": "MODIFIED", "Del
 
 @contextmanager
 def open_file_source(
-    path: Path, name: str, tally: ReadTally, namespace: str = "default", asked: str = ""
+    path: Path, name: str, tally: ReadTally, namespace: str = "default", asked_kind: str = ""
 ) -> Iterator[ObservationSource]:
     """Yield the observations in the file, folder or archive at `path`, which messages call `name`.
 
-    Listed objects without a namespace are in `namespace`. `asked` is the kind in the user's question.
+    Listed objects without a namespace are in `namespace`. `asked_kind` is the kind in the user's question.
     Raises BadSource, BadRequest or BadArchive with line, field and rule, also while it is read.
     """
     with ExitStack() as opened:
-        stream = None if is_folder_or_archive(path) else _open_stream_source(path, name, tally, opened)
+        stream = (
+            None if is_folder_or_archive(path) else _try_open_watch_or_audit_log(path, name, tally, opened)
+        )
         if stream is not None:
             yield stream
             return
-        saved = read_saved_files(path, name, only_scheduling=True, asked=asked)
+        saved = read_saved_files(path, name, only_scheduling=True, asked_kind=asked_kind)
         if (content := _single_document_audit_log(saved)) is not None:
             yield _audit_log_source([content], name, tally, opened)
         else:
-            source = _object_list_source(saved, name, tally, namespace, asked)
+            source = _object_list_source(saved, name, tally, namespace, asked_kind)
             del saved  # its texts are freed with the last of their objects
             yield source
 
 
-def _open_stream_source(
+def _try_open_watch_or_audit_log(
     path: Path, name: str, tally: ReadTally, opened: ExitStack
 ) -> ObservationSource | None:
     """The watch or the audit log in a file with an entry a line; None for other files."""
@@ -299,18 +300,18 @@ def _open_stream_source(
             return None
     with _open_as_utf8(path) as file, suppress(BadArchive):  # a first line without end is no stream
         first = islice(read_universal_lines(file), MAX_BLANK_LINES)
-        fields = _sniff_line_fields(next(filter(bytes.strip, first), b""))
+        fields = _sniff_stream_format_fields(next(filter(bytes.strip, first), b""))
     if fields.event and fields.resource:
         return ObservationSource(
             "watch",
-            _timestamp_observations(
-                _read_recorder_lines(opened.enter_context(_open_as_utf8(path)), name), tally
+            _watch_lines_to_observations(
+                _read_simulator_recorder_lines(opened.enter_context(_open_as_utf8(path)), name), tally
             ),
         )
     if fields.type and fields.object:
         return ObservationSource(
             "watch",
-            _timestamp_observations(
+            _watch_lines_to_observations(
                 _read_watch_lines(opened.enter_context(_open_as_utf8(path)), name), tally
             ),
         )
@@ -346,7 +347,7 @@ def _single_document_audit_log(saved: SavedFiles) -> bytes | None:
         return None
     first = list(islice(file.documents[0], 1))
     file.documents[0] = chain(first, file.documents[0])
-    if any(map(parse_heading_only, first)):
+    if any(map(parse_name_and_times_only, first)):
         return None
     content = file.content[:]
     release_mapped_pages()
@@ -368,11 +369,11 @@ def _audit_observations(log: "AuditLog", name: str, tally: ReadTally) -> Iterato
     """The observations of an audit log. Like the times in objects, theirs are whole seconds: so those of a
     second are written together, which takes half the time."""
     for at, place, seen in log.observations:
-        tally.count_object(seen.api_group, seen.kind, f"{place.namespace}/{place.name}")
+        tally.count_and_check_needed(seen.api_group, seen.kind, f"{place.namespace}/{place.name}")
         yield TimedObservation(at - at % SECOND, seen, name)
 
 
-def _sniff_line_fields(line: bytes) -> _Fields:
+def _sniff_stream_format_fields(line: bytes) -> _Fields:
     try:
         return msgspec.json.decode(line, type=_Fields)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
@@ -389,7 +390,7 @@ def _read_watch_lines(file: BinaryIO, name: str) -> Iterator[_Line]:
             yield line.type, line.object, None, place
 
 
-def _read_recorder_lines(file: BinaryIO, name: str) -> Iterator[_Line]:
+def _read_simulator_recorder_lines(file: BinaryIO, name: str) -> Iterator[_Line]:
     for line, place in _decode_lines(file, name, _RecorderLine):
         yield _CHANGES[line.event], line.resource, line.time, place
 
@@ -407,18 +408,18 @@ def _decode_lines(file: BinaryIO, name: str, form: Any) -> Iterator[tuple[Any, s
                 raise BadSource(f"{place}: {problem}") from error
 
 
-def _timestamp_observations(lines: Iterable[_Line], tally: ReadTally) -> Iterator[TimedObservation]:
+def _watch_lines_to_observations(lines: Iterable[_Line], tally: ReadTally) -> Iterator[TimedObservation]:
     """Yield the observations of a stream, each at the newest time that the stream has shown so far."""
     at = 0
     for change, body, seen_at, place in lines:
         api_group, kind, key = _group_kind_and_key(body, place)
         at = max(at, _newest_time(_timestamps_in(body, seen_at)))
-        if tally.count_object(api_group, kind, key):
+        if tally.count_and_check_needed(api_group, kind, key):
             yield TimedObservation(at, Observation(change, api_group, kind, body), place)
 
 
 def _object_list_source(
-    saved: SavedFiles, name: str, tally: ReadTally, namespace: str, asked: str
+    saved: SavedFiles, name: str, tally: ReadTally, namespace: str, asked_kind: str
 ) -> ObservationSource:
     """Return the objects as of one moment: the newest time that one of them has."""
     observations: list[tuple[Observation, str, str, int]] = []
@@ -426,23 +427,25 @@ def _object_list_source(
     times: set[str] = set()
     undeclared: list[tuple[ObjectName, ListedObject]] = []
 
-    def add_if_read(
+    def add_if_needed_kind(
         listed: ListedObject, api_group: str, kind: str, key: str, *, is_job: bool = False
     ) -> None:
-        if tally.count_object(api_group, kind, key, is_job=is_job):
+        if tally.count_and_check_needed(api_group, kind, key, is_job=is_job):
             seen = Observation("ADDED", api_group, kind, listed.text)
             observations.append((seen, listed.place, key, _resource_version_number(listed.heading)))
         else:
             skipped[kind] += 1
 
-    def objects() -> Iterator[tuple[ListedObject, tuple[str, str, str]]]:
+    def objects_without_declarations() -> Iterator[tuple[ListedObject, tuple[str, str, str]]]:
         for file in saved.files:
-            with saved.skip_errors_if_unneeded(file, asked):
+            with saved.skip_errors_if_unneeded(file, asked_kind):
                 yield from (
-                    each for each in _objects_with_identity(file) if not tally.add_if_declaration(each[0])
+                    each
+                    for each in _objects_with_kind_and_key(file)
+                    if not tally.add_if_job_kind_declaration(each[0])
                 )
 
-    for listed, (api_group, kind, key) in with_page_release(objects()):
+    for listed, (api_group, kind, key) in iter_releasing_mapped_pages(objects_without_declarations()):
         times.update(_timestamps_in(listed.heading))
         if key.startswith("/") and (
             is_needed_kind(api_group, kind) or tally.is_kind_declared(api_group, kind)
@@ -452,11 +455,11 @@ def _object_list_source(
         if undeclared_job_kind(api_group, kind) and not key.startswith("/"):
             undeclared.append((ObjectName(api_group, kind, *key.split("/", 1)), listed))
         else:
-            add_if_read(listed, api_group, kind, key)
-    dumps = [each for file in saved.files for each in read_dump_facts(file)]
+            add_if_needed_kind(listed, api_group, kind, key)
+    dumps = [each for file in saved.files for each in read_dump_metadata(file)]
     asked_for = [KindListed(kind=one.kind, namespace=one.namespace) for each in dumps for one in each.listed]
     if undeclared:
-        read = (seen.object for seen, *_ in with_page_release(observations))
+        read = (seen.object for seen, *_ in iter_releasing_mapped_pages(observations))
         for group, kind in sorted({each[:2] for each, _ in undeclared}):
             other = Kind(name=kind, group=group, versions=(), plural=f"{kind.lower()}s")
             tally.notes += filter(None, (describe_kind_mismatch(each, other) for each in tally.declarations))
@@ -465,9 +468,11 @@ def _object_list_source(
             *(each.kind for each in asked_for),
             *(each.declared_kind.qualified_name for each in tally.declarations),
         }
-        parts = select_job_parts(texts, read, asked, jobs)
+        parts = select_job_parts(texts, read, asked_kind, jobs)
         for each, listed in undeclared:
-            add_if_read(listed, each.group, each.kind, f"{each.namespace}/{each.name}", is_job=each in parts)
+            add_if_needed_kind(
+                listed, each.group, each.kind, f"{each.namespace}/{each.name}", is_job=each in parts
+            )
     at = _newest_time([*times, *(each.time for each in dumps)])
     asked_for += (one for file in saved.files for one in kinds_listed_as_empty(file))
     asked_for += infer_absent_device_classes([each[0] for each in observations])
@@ -486,15 +491,15 @@ def _object_list_source(
     )
 
 
-def _objects_with_identity(file: SavedFile) -> Iterator[tuple[ListedObject, tuple[str, str, str]]]:
+def _objects_with_kind_and_key(file: SavedFile) -> Iterator[tuple[ListedObject, tuple[str, str, str]]]:
     """The objects of `file`, each with its identity. In a folder or an archive, other data is passed over.
 
     Raises BadSource if a file is known to be something else, or to be cut off.
     """
     if not (file.path or file.parts or file.messages):
-        raise BadSource(f"{file.name} {describe_unreadable_file(b'')}")
+        raise BadSource(f"{file.name} {diagnose_file_without_objects(b'')}")
     try:
-        for listed in chain.from_iterable(map(listed_objects, file.objects())):
+        for listed in chain.from_iterable(map(expand_into_objects, file.objects())):
             try:
                 identity = _group_kind_and_key(listed.heading, listed.place)
             except (BadRequest, BadSource):
@@ -504,7 +509,9 @@ def _objects_with_identity(file: SavedFile) -> Iterator[tuple[ListedObject, tupl
                 yield listed, identity
     except (BadRequest, BadSource) as error:
         part = file.parts[-1]
-        if not part.is_json and (problem := describe_unreadable_file(file.content[part.start : part.end])):
+        if not part.is_json and (
+            problem := diagnose_file_without_objects(file.content[part.start : part.end])
+        ):
             raise BadSource(f"{file.name} {problem}") from error
         raise
 
@@ -534,7 +541,7 @@ def _group_kind_and_key(body: dict[str, Any], place: str) -> tuple[str, str, str
 
 
 def _timestamps_in(body: Any, *more: str | None) -> list[str]:
-    """The times that an object and its conditions show."""
+    """Return the timestamp strings of an object and of its conditions."""
     metadata, status = body.get("metadata") or {}, body.get("status") or {}
     texts = [*more, metadata.get("creationTimestamp"), body.get("eventTime"), body.get("lastTimestamp")]
     conditions = status.get("conditions") if isinstance(status, dict) else None

@@ -7,12 +7,12 @@ from msgspec.structs import replace
 
 from ganger.domain.workloads.needed_kinds import kind_read_order
 from ganger.sources.reading.files import BadSource, ObservationSource, TimedObservation
-from ganger.sources.reading.same_cluster import check_same_cluster, parse_outline
-from ganger.sources.saved.mapped_text import with_page_release
+from ganger.sources.reading.same_cluster import check_same_cluster, parse_name_uid_and_node
+from ganger.sources.saved.mapped_text import iter_releasing_mapped_pages
 
 
 def merge_object_lists(lists: Sequence[ObservationSource]) -> list[TimedObservation]:
-    """The objects of `lists`, each once, and groups before the Pods that name them.
+    """Return the objects of `lists`, each once, and groups before the Pods that name them.
 
     Of two copies the one with the higher resourceVersion counts, else the later one. Raises BadSource if
     there are no objects, or if they are of several clusters.
@@ -48,7 +48,7 @@ class ListDiff(NamedTuple):
 
 
 def diff_object_lists(first: Sequence[ObservationSource], second: Sequence[ObservationSource]) -> ListDiff:
-    """`first`, then what is different in `second`. Both are lists, and are read at once.
+    """Turn two saved states of a cluster into the first one and the changes that lead to the second.
 
     Raises BadSource if they are of different clusters.
     """
@@ -56,12 +56,14 @@ def diff_object_lists(first: Sequence[ObservationSource], second: Sequence[Obser
     check_same_cluster((*old, *new))
     before, after = (max((moment.at for moment in moments), default=0) for moments in (old, new))
     later = max(after, before + 1)
-    remaining = {_object_identity(moment) for moment in with_page_release(new)}
+    remaining = {_object_identity(moment) for moment in iter_releasing_mapped_pages(new)}
     gone = [
-        moment for moment in with_page_release(reversed(old)) if _object_identity(moment) not in remaining
+        moment
+        for moment in iter_releasing_mapped_pages(reversed(old))
+        if _object_identity(moment) not in remaining
     ]
 
-    def moments() -> Iterator[TimedObservation]:
+    def timed_changes() -> Iterator[TimedObservation]:
         for moment in old:
             yield TimedObservation(before, moment.seen, moment.place)
         for moment in gone:
@@ -71,12 +73,12 @@ def diff_object_lists(first: Sequence[ObservationSource], second: Sequence[Obser
 
     lacks = tuple(dict.fromkeys(lack for source in (*first, *second) for lack in source.lacks))
     return ListDiff(
-        ObservationSource("watch", moments(), lacks, minor=max(source.minor for source in second)),
+        ObservationSource("watch", timed_changes(), lacks, minor=max(source.minor for source in second)),
         before,
         after,
     )
 
 
 def _object_identity(moment: TimedObservation) -> tuple[str, str, str | None, str]:
-    metadata = parse_outline(moment.seen.object).metadata
+    metadata = parse_name_uid_and_node(moment.seen.object).metadata
     return moment.seen.api_group, moment.seen.kind, metadata.namespace, metadata.name

@@ -25,31 +25,32 @@ def check_same_cluster(moments: Iterable[TimedObservation]) -> None:
     for moment in moments:
         if moment.seen.kind not in (NAMESPACE.name, PRIORITY_CLASS.name):
             continue
-        metadata = parse_outline(moment.seen.object).metadata
+        metadata = parse_name_uid_and_node(moment.seen.object).metadata
         identity = (moment.seen.kind, metadata.name)
         if identity not in _MADE_ONCE or not metadata.uid:
             continue
-        uid, file = first_seen.setdefault(identity, (metadata.uid, _file_name(moment)))
+        uid, file = first_seen.setdefault(identity, (metadata.uid, _source_file_name(moment)))
         if uid != metadata.uid:
-            raise BadSource(f"{file} and {_file_name(moment)} are of different clusters: give files of one")
+            raise BadSource(
+                f"{file} and {_source_file_name(moment)} are of different clusters: give files of one"
+            )
 
 
-def check_pods_have_nodes(moments: Iterable[TimedObservation]) -> None:
+def check_pods_match_listed_nodes(moments: Iterable[TimedObservation]) -> None:
     """Raise BadSource if there are Nodes, and Pods that run, but all on other Nodes."""
     nodes: dict[str, str] = {}
     used: dict[str, str] = {}
     for moment in moments:
         if moment.seen.kind == NODE.name:
-            nodes[parse_outline(moment.seen.object).metadata.name] = _file_name(moment)
-        elif moment.seen.kind == POD.name and (node := parse_outline(moment.seen.object).node):
-            used[node] = _file_name(moment)
+            nodes[parse_name_uid_and_node(moment.seen.object).metadata.name] = _source_file_name(moment)
+        elif moment.seen.kind == POD.name and (node := parse_name_uid_and_node(moment.seen.object).node):
+            used[node] = _source_file_name(moment)
     if nodes and used and not nodes.keys() & used.keys():
         pods, others = next(iter(used.values())), next(iter(nodes.values()))
         raise BadSource(f"no Pod in {pods} runs on a Node in {others}: give files of one cluster")
 
 
-def _file_name(moment: TimedObservation) -> str:
-    """The name of the file that a moment is from."""
+def _source_file_name(moment: TimedObservation) -> str:
     return moment.place.partition(", ")[0]
 
 
@@ -66,7 +67,7 @@ class _Spec(msgspec.Struct, frozen=True, rename="camel"):
     node_name: Any = None
 
 
-class Outline(msgspec.Struct, frozen=True):
+class ObjectIdentityFields(msgspec.Struct, frozen=True):
     """An object's names, its uid, and the node of a Pod."""
 
     metadata: _Metadata
@@ -74,13 +75,11 @@ class Outline(msgspec.Struct, frozen=True):
 
     @property
     def node(self) -> str | None:
-        """The name of the node that a Pod is on."""
         return None if self.spec is None else self.spec.node_name or None
 
 
-_decode = msgspec.json.Decoder(Outline).decode
+_decode = msgspec.json.Decoder(ObjectIdentityFields).decode
 
 
-def parse_outline(source: Source) -> Outline:
-    """The outline of an object with a name."""
-    return msgspec.convert(source, Outline) if isinstance(source, dict) else _decode(source)
+def parse_name_uid_and_node(source: Source) -> ObjectIdentityFields:
+    return msgspec.convert(source, ObjectIdentityFields) if isinstance(source, dict) else _decode(source)

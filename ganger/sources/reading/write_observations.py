@@ -20,8 +20,8 @@ from ganger.domain.workloads.trimming.trimmed_objects import decode_without_null
 from ganger.domain.workloads.user_job_kinds import job_kind_events
 from ganger.sources.reading.files import ObservationSource, TimedObservation
 from ganger.sources.reading.merge_lists import merge_object_lists
-from ganger.sources.reading.same_cluster import check_pods_have_nodes
-from ganger.sources.saved.mapped_text import with_page_release
+from ganger.sources.reading.same_cluster import check_pods_match_listed_nodes
+from ganger.sources.saved.mapped_text import iter_releasing_mapped_pages
 from ganger.store.errors import StreamNotEmpty
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -49,7 +49,7 @@ def write_sources_to_log(
     kinds = " and ".join(dict.fromkeys(source.kind for source in sources))
     lacks = tuple(dict.fromkeys(chain.from_iterable(source.lacks for source in sources)))
     uid = next((source.cluster for source in sources if source.cluster), "")
-    moments = with_page_release(_merge_by_time(sources))
+    moments = iter_releasing_mapped_pages(_merge_by_time(sources))
     done = 0
     first = list(islice(moments, BATCH_SIZE))
     clock.advance_to(first[0].at if first else clock.now())
@@ -62,7 +62,7 @@ def write_sources_to_log(
         while part := list(islice(together, BATCH_SIZE)):
             upgrade = observed.version_change_events(inference.infer_version(moment.seen for moment in part))
             observed = upgrade[0] if upgrade else observed
-            payloads = [*upgrade, *_observe_all(observer, part, clock.now())]
+            payloads = [*upgrade, *_observations_to_events(observer, part, clock.now())]
             unread += [payload for payload in payloads if isinstance(payload, NotUnderstood)]
             if payloads:
                 cluster.append_observed(payloads)
@@ -82,18 +82,20 @@ def _merge_by_time(sources: Sequence[ObservationSource]) -> Iterator[TimedObserv
         first = list(islice(changes, 1))
         begin = max((moment.at for moment in first), default=0)
         listed = [
-            _backdate_node(moment, begin) for source in lists for moment in with_page_release(source.moments)
+            _backdate_node_to_creation(moment, begin)
+            for source in lists
+            for moment in iter_releasing_mapped_pages(source.moments)
         ]
         listed.sort(key=lambda moment: (moment.at, kind_read_order(moment.seen.api_group, moment.seen.kind)))
         return heapq.merge(listed, chain(first, changes), key=lambda moment: moment.at)
     moments = merge_object_lists(sources)
     if len(sources) > 1:
-        check_pods_have_nodes(with_page_release(moments))
+        check_pods_match_listed_nodes(iter_releasing_mapped_pages(moments))
     newest = max(moment.at for moment in moments)
     return (TimedObservation(newest, moment.seen, moment.place) for moment in moments)
 
 
-def _backdate_node(moment: TimedObservation, begin: int) -> TimedObservation:
+def _backdate_node_to_creation(moment: TimedObservation, begin: int) -> TimedObservation:
     """Date a Node that was listed beside a log back to its creation, but not before `begin`.
 
     So questions about the past know the Nodes that the log does not describe.
@@ -106,5 +108,7 @@ def _backdate_node(moment: TimedObservation, begin: int) -> TimedObservation:
     return moment
 
 
-def _observe_all(observer: Observer, moments: Iterable[TimedObservation], now: int) -> list[Payload]:
+def _observations_to_events(
+    observer: Observer, moments: Iterable[TimedObservation], now: int
+) -> list[Payload]:
     return [payload for moment in moments for payload in observer.observe(moment.seen, now)]

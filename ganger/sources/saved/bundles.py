@@ -38,7 +38,7 @@ _MAX_MESSAGE_BYTES: Final = 2000
 """A `pods.json` without Pods that is shorter may have kubectl's reason for that."""
 
 
-def may_have_objects(path: str) -> bool:
+def is_json_or_yaml_file_name(path: str) -> bool:
     """Whether a file is named like JSON or YAML. macOS stores the attributes of `x` in `._x`."""
     return _OBJECT_FILE_NAME.search(path) is not None and not path.rpartition("/")[2].startswith("._")
 
@@ -47,7 +47,7 @@ def is_named_like_an_archive(path: str) -> bool:
     return _ARCHIVE.search(path) is not None
 
 
-def is_about_scheduling(path: str, content: Text, asked: str = "") -> bool:
+def mentions_needed_kind(path: str, content: Text, asked: str = "") -> bool:
     """Whether the name or the text of a file has a kind that is read, or the one that is `asked` about."""
     is_named = path.rpartition("/")[2].partition(".")[0] in KIND_NAMES and len(content) < _MAX_MESSAGE_BYTES
     return (
@@ -75,7 +75,7 @@ def is_needed_for_question(path: str, content: Text, asked: str) -> bool:
     return re.search(rb"%b(?:%b)(?:List)?\b" % (_KIND_IS, needed), text, re.IGNORECASE) is not None
 
 
-def is_errors_file(path: str) -> bool:
+def is_troubleshoot_errors_file(path: str) -> bool:
     """Whether troubleshoot.sh has saved in this file why it could not list a kind."""
     return path.endswith("-errors.json")
 

@@ -25,14 +25,14 @@ _UNPACK: Final = "unpack it, and give the folder"
 
 
 class Member(NamedTuple):
-    """A file by its path in its container. It can be opened until the next one is asked for."""
+    """A file in a folder or an archive. It can be opened until the next one is asked for."""
 
     path: str
     open: Callable[[], IO[bytes]]
 
 
 def is_archive(beginning: bytes) -> bool:
-    """Whether a file whose first BLOCK is `beginning`, after decompression, is a tar or zip archive."""
+    """Whether a file whose first block is `beginning`, after decompression, is a tar or zip archive."""
     return beginning.startswith(_ZIP) or beginning[257:263] in (b"ustar\0", b"ustar ")
 
 

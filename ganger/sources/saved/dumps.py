@@ -13,11 +13,11 @@ from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.log.events import KindListed
 from ganger.domain.observing.observer import Observation
 from ganger.domain.workloads.read_kinds.field_selection import as_json
-from ganger.sources.saved.mapped_text import with_page_release
+from ganger.sources.saved.mapped_text import iter_releasing_mapped_pages
 from ganger.sources.saved.reader import SavedFile
 
 DUMP_FIELD: Final = "ganger"
-"""The field of a List in which `ganger dump` writes `DumpFacts`."""
+"""The field of a List in which `ganger dump` writes `DumpMetadata`."""
 
 _MAX_EMPTY_LIST_BYTES: Final = 300
 _EMPTY: Final = re.compile(rb"""\bitems"?\s*:\s*\[\s*\]""")
@@ -33,8 +33,8 @@ class AskedKind(msgspec.Struct, frozen=True, omit_defaults=True):
     namespace: str = ""
 
 
-class DumpFacts(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """`cluster` is the uid of kube-system. `lacks` names the kinds that were refused, and the rule to add."""
+class DumpMetadata(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """The time, cluster uid and version of a dump, the kinds that it lists, and those it was refused."""
 
     time: str
     cluster: str = ""
@@ -47,8 +47,8 @@ class _Frame(msgspec.Struct):
     facts: Any = msgspec.field(default=None, name=DUMP_FIELD)
 
 
-def read_dump_facts(file: SavedFile) -> list[DumpFacts]:
-    """Return the DumpFacts of each list in `file` that `ganger dump` has written. Raises BadRequest."""
+def read_dump_metadata(file: SavedFile) -> list[DumpMetadata]:
+    """Return the metadata of each list in `file` that `ganger dump` has written. Raises BadRequest."""
     facts = []
     for part in (each for each in file.parts if each.is_json):
         text = memoryview(file.content)[part.start : part.end] if part.listed is None else part.listed.frame
@@ -57,7 +57,7 @@ def read_dump_facts(file: SavedFile) -> list[DumpFacts]:
             written = msgspec.json.decode(text, type=_Frame).facts
         if isinstance(written, dict):
             try:
-                facts.append(msgspec.convert(written, DumpFacts))
+                facts.append(msgspec.convert(written, DumpMetadata))
                 parse_rfc3339(facts[-1].time)
             except ValueError as error:
                 raise BadRequest(f"{file.name}: {DUMP_FIELD}: Invalid value: {error}") from error
@@ -84,12 +84,12 @@ def kinds_listed_as_empty(file: SavedFile) -> list[KindListed]:
 def infer_absent_device_classes(objects: Sequence[Observation]) -> list[KindListed]:
     """Count DeviceClasses as listed if the scheduler reports each claimed one as missing."""
 
-    def find_names(pattern: re.Pattern[bytes], *kinds: str) -> set[bytes]:
-        texts = (as_json(each.object) for each in with_page_release(objects) if each.kind in kinds)
+    def find_device_class_names(pattern: re.Pattern[bytes], *kinds: str) -> set[bytes]:
+        texts = (as_json(each.object) for each in iter_releasing_mapped_pages(objects) if each.kind in kinds)
         return {name for text in texts for name in pattern.findall(bytes(text))}
 
     if any(each.kind == DEVICE_CLASS.name for each in objects):
         return []
-    claimed = find_names(_CLASS_NAME, RESOURCE_CLAIM.name, RESOURCE_CLAIM_TEMPLATE.name)
-    is_absent = claimed and claimed <= find_names(_NO_CLASS, POD.name)
+    claimed = find_device_class_names(_CLASS_NAME, RESOURCE_CLAIM.name, RESOURCE_CLAIM_TEMPLATE.name)
+    is_absent = claimed and claimed <= find_device_class_names(_NO_CLASS, POD.name)
     return [KindListed(kind=DEVICE_CLASS.name, namespace="")] if is_absent else []

@@ -20,14 +20,14 @@ _MAX_FRAME_BYTES: Final = 4096
 
 
 class NotJson(Exception):
-    """`problem` stands at byte `offset`, which is None if the text ends too early."""
+    """The error for malformed JSON at byte `offset`, which is None if the text ends too early."""
 
     def __init__(self, problem: str, offset: int | None) -> None:
         super().__init__(problem)
         self.offset = offset
 
 
-def end_of_value(text: memoryview, start: int) -> int:
+def json_value_end_offset(text: memoryview, start: int) -> int:
     """Return where the value at `start` and the blanks after it end. Raises NotJson.
 
     msgspec decodes only whole texts, but its error names the first byte after the value, from 1.
@@ -45,12 +45,12 @@ def end_of_value(text: memoryview, start: int) -> int:
     return len(text)
 
 
-def ends_of_items(array: memoryview) -> Iterator[int]:
+def array_item_end_offsets(array: memoryview) -> Iterator[int]:
     """The offsets of the comma or bracket after each item of a well-formed `array`."""
     end = 0
     if _EMPTY.match(array) is None:
         while array[end] != ord("]"):
-            end = end_of_value(array, end + 1)
+            end = json_value_end_offset(array, end + 1)
             yield end
 
 
@@ -64,7 +64,7 @@ class JsonList(NamedTuple):
 
 
 def scan_json_list(text: memoryview, start: int, allowance: ReadBudget) -> JsonList | None:
-    """The array at `start`, or the object with an array `items`, found in one pass and in little memory.
+    """Locate the items of the array, or of the object with `items`, at `start`, in little memory.
 
     None if it is something else. Raises NotJson if an item is malformed, and TooLarge.
     """
@@ -83,26 +83,26 @@ def scan_json_list(text: memoryview, start: int, allowance: ReadBudget) -> JsonL
             before, after = bytes(text[start:at]) + b"[]", ends[-1] + 1
             frame = before + bytes(text[after : after + _MAX_FRAME_BYTES])
             try:
-                size = end_of_value(memoryview(frame), 0)
+                size = json_value_end_offset(memoryview(frame), 0)
             except NotJson as error:
                 if error.offset is None and after + _MAX_FRAME_BYTES < len(text):
                     return None
                 offset = None if error.offset is None else after + error.offset - len(before)
                 raise NotJson(str(error), offset) from error
             return JsonList(after + size - len(before), ends, frame[:size])
-        at = _end_of_bounded_value(text, at) or len(text)
+        at = _value_end_if_within_size_limit(text, at) or len(text)
         if bytes(text[at : at + 1]) != b",":
             return None
     return None
 
 
 def _scan_item_offsets(text: memoryview, at: int, allowance: ReadBudget) -> "array[int] | None":
-    """`JsonList.ends` for the array at `at`; None if it is empty, or has an item beyond the limit."""
+    """Return the offsets around the items of the array at `at`; None if empty, or an item is too large."""
     if _EMPTY.match(text, at, at + _MAX_FRAME_BYTES):
         return None
     ends, released = array("q", [at]), at
     while len(ends) == 1 or text[at] == ord(","):
-        end = _end_of_bounded_value(text, at + 1)
+        end = _value_end_if_within_size_limit(text, at + 1)
         if end is None:
             return None
         if end == len(text):
@@ -117,11 +117,10 @@ def _scan_item_offsets(text: memoryview, at: int, allowance: ReadBudget) -> "arr
     return ends
 
 
-def _end_of_bounded_value(text: memoryview, start: int) -> int | None:
-    """As `end_of_value`; None if the value is larger than an object may be."""
+def _value_end_if_within_size_limit(text: memoryview, start: int) -> int | None:
     stop = start + MOST_OF_OBJECT
     try:
-        end = end_of_value(text[:stop], start)
+        end = json_value_end_offset(text[:stop], start)
     except NotJson as error:
         if error.offset is None and stop < len(text):
             return None

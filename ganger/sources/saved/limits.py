@@ -45,15 +45,14 @@ class ReadBudget:
         self._name = name
         self._bytes = self._of_dump = self._of_others = self._objects = self._files = 0
 
-    def read(self, file: IO[bytes]) -> bytes:
-        """The rest of `file`."""
+    def read_all_within_limit(self, file: IO[bytes]) -> bytes:
         content = BytesIO()  # hands out its bytes without a copy
         while piece := file.read(_PIECE):
             self._bytes = self._check_text_size(self._bytes + content.write(piece), "give a part of it")
         return content.getvalue()
 
-    def read_dump(self, file: IO[bytes]) -> Text:
-        """The rest of `file`, which is about a cluster. A large text goes into a temporary file.
+    def read_or_mmap_large_dump(self, file: IO[bytes]) -> Text:
+        """Read the rest of `file`. A large text goes into a temporary file, which is mapped.
 
         The original is not mapped: the process would be killed if that got shorter meanwhile.
         """
@@ -65,22 +64,21 @@ class ReadBudget:
         with TemporaryFile(prefix="ganger-") as copy:
             for piece in chain([beginning], iter(partial(file.read, _PIECE), b"")):
                 self._of_dump += copy.write(piece)
-                self.check_size(self._of_dump)
+                self.check_dump_size(self._of_dump)
                 # What has too many objects for a dump, or too few, is refused before its end.
                 marks += piece.count(_MARK) or piece.count(b"\n- ")
                 self.check_object_count(marks // _MARKS_OF_OBJECT)
-                self._bytes = self._check_text_size(self._bytes + _bytes_beyond_objects(piece))
+                self._bytes = self._check_text_size(self._bytes + _estimate_non_object_bytes(piece))
             copy.flush()
             return MappedText(copy.fileno(), 0, access=mmap.ACCESS_READ)
 
-    def check_size(self, size: int) -> None:
-        """Refuse a cluster of `size` bytes if that is too much even for JSON."""
+    def check_dump_size(self, size: int) -> None:
         if size > MOST_OF_DUMP:
             raise TooLarge(
                 f"{self._name} is larger than {MOST_OF_DUMP >> 30} GiB, the limit: {_ASK_FOR_LESS}"
             )
 
-    def count_other_text(self, size: int) -> None:
+    def count_non_dump_bytes(self, size: int) -> None:
         """Count bytes that are no lists or objects in JSON."""
         self._of_others = self._check_text_size(self._of_others + size)
 
@@ -105,7 +103,7 @@ class ReadBudget:
             raise TooLarge(f"{self._name} has more than {MOST_FILES:,} files, the limit: give a part of it")
 
 
-def _bytes_beyond_objects(piece: bytes) -> int:
+def _estimate_non_object_bytes(piece: bytes) -> int:
     """The bytes of `piece` beyond what its different objects may have. No cluster has an object twice."""
     enough = len(piece) // _LARGE_OBJECT + 1
     if len(set(piece.split(_MARK, enough + 1)[1:-1])) == enough:  # the first few show it for a real cluster

@@ -28,18 +28,20 @@ class MappedText(mmap.mmap):
 
     def count(self, sought: bytes, start: int, end: int) -> int:
         """Count the occurrences of `sought`, which cannot overlap itself."""
-        return sum(window.count(sought) for _, window in self._windows(sought, start, end))
+        return sum(window.count(sought) for _, window in self._overlapping_chunks(sought, start, end))
 
     def find(self, sought: bytes, start: int = 0, end: int | None = None) -> int:  # type: ignore[override]
         end = len(self) if end is None else end
         if (near := super().find(sought, start, min(end, start + WINDOW))) >= 0:
             return near
         found = (
-            at + window.find(sought) for at, window in self._windows(sought, start, end) if sought in window
+            at + window.find(sought)
+            for at, window in self._overlapping_chunks(sought, start, end)
+            if sought in window
         )
         return next(found, -1)
 
-    def _windows(self, sought: bytes, start: int, end: int) -> Iterator[tuple[int, bytes]]:
+    def _overlapping_chunks(self, sought: bytes, start: int, end: int) -> Iterator[tuple[int, bytes]]:
         for at in range(start, end, WINDOW):
             if at > start:
                 release_mapped_pages()
@@ -57,7 +59,7 @@ def release_mapped_pages() -> None:
         text.madvise(mmap.MADV_DONTNEED)
 
 
-def with_page_release(objects: Iterable[_Item]) -> Iterator[_Item]:
+def iter_releasing_mapped_pages(objects: Iterable[_Item]) -> Iterator[_Item]:
     """Yield `objects`, and release the mapped pages now and then. For a loop that reads their texts."""
     for number, each in enumerate(objects, 1):
         if number % _RELEASE_EVERY_OBJECTS == 0:

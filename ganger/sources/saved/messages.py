@@ -32,7 +32,7 @@ _MAX_MESSAGE_BYTES: Final = 2000
 
 
 def kubectl_message_at(content: Text, start: int) -> tuple[str, int] | None:
-    """The message that begins at `start`, and its end; None if none does.
+    """Return the kubectl warning or error that begins at `start`, and its end; None if none does.
 
     The log of a container in `kubectl cluster-info dump` is one message without text. So are a
     command after its prompt and a fence of Markdown, which are copied with the objects.
@@ -56,13 +56,13 @@ def _end_of_line(content: Text, start: int) -> int:
     return len(content) if end < 0 else end
 
 
-def is_failure_message(message: str) -> bool:
+def is_kubectl_error_message(message: str) -> bool:
     """Whether kubectl has left something out when it printed `message`."""
     return _FAILED.match(message) is not None
 
 
 def describe_forbidden_kinds(messages: Iterable[str]) -> Iterator[str]:
-    """Yield a sentence for each kind that could not be listed, according to `messages`."""
+    """Yield a sentence for each kind that kubectl's `messages` report as forbidden."""
     for message in messages:
         for plural, namespace in _FORBIDDEN.findall(message):
             kind = KIND_NAMES.get(plural, "")
@@ -90,7 +90,7 @@ def unsupported_format_message(beginning: bytes) -> str | None:
     return None
 
 
-def describe_unreadable_file(content: bytes) -> str | None:
+def diagnose_file_without_objects(content: bytes) -> str | None:
     """Describe what is wrong with a file that has no readable objects; None if that is not known.
 
     The text goes on after the name of the file.

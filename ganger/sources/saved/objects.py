@@ -14,7 +14,7 @@ from typing import Any, Final
 import msgspec
 
 from ganger.domain.errors import BadRequest
-from ganger.sources.saved.json_values import ends_of_items
+from ganger.sources.saved.json_values import array_item_end_offsets
 from ganger.sources.saved.limits import MOST_OF_OBJECT, ReadBudget
 from ganger.sources.saved.mapped_text import Text
 from ganger.sources.saved.parts import TextPart
@@ -38,8 +38,8 @@ class SavedObject(msgspec.Struct, frozen=True, gc=False):
     """Plain data as JSON without its null fields, if that is at hand."""
 
     @property
-    def place(self) -> str:
-        return _format_place(self.source, self.part.index, self.part.line)
+    def file_location(self) -> str:
+        return _format_file_location(self.source, self.part.index, self.part.line)
 
     def manifests(self) -> list[dict[str, Any]]:
         """The object as plain data, or its items if it is a list itself. Raises BadRequest."""
@@ -50,7 +50,7 @@ class SavedObject(msgspec.Struct, frozen=True, gc=False):
 
 
 @lru_cache(maxsize=1)
-def _format_place(source: str, document: int, line: int) -> str:
+def _format_file_location(source: str, document: int, line: int) -> str:
     """Cached, so that all items of a list share one text."""
     return f"{source}, document {document}, line {line}"
 
@@ -79,7 +79,7 @@ def objects_in_json(
         spans = pairwise(part.listed.ends)
         return (SavedObject(text[start + 1 : end], of_items, source, part) for start, end in spans)
     if part.listed is not None:
-        allowance.count_other_text(part.end - part.start)
+        allowance.count_non_dump_bytes(part.end - part.start)
     items = text[part.start : part.end]
     if items[0] == ord("{"):
         try:
@@ -93,7 +93,7 @@ def objects_in_json(
             return iter([SavedObject(items, {}, source, part)])
         items, implied = listed, type_meta_of_items(frame.api_version, frame.kind)  # an array, or null
     ends = array("q", [0])
-    for end in ends_of_items(items) if items[0] == ord("[") else ():
+    for end in array_item_end_offsets(items) if items[0] == ord("[") else ():
         allowance.count_objects()
         check_object_size(end - ends[-1], source, part)
         ends.append(end)
@@ -113,7 +113,7 @@ def _item_type_meta(frame: bytes, of_array: dict[str, Any]) -> dict[str, Any] | 
 
 
 def parse_documents(text: bytes, source: str, part: TextPart) -> list[dict[str, Any]]:
-    """The objects in `text`, which begins `part`. Raises BadRequest with the place in the whole file."""
+    """Parse the objects in `text`, which begins `part`. Raises BadRequest with the line in the file."""
     from ganger.domain.admission.documents import read_documents  # it loads yaml
 
     try:

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from ganger.domain.errors import BadRequest
-from ganger.sources.saved.json_values import JsonList, NotJson, end_of_value, scan_json_list
+from ganger.sources.saved.json_values import JsonList, NotJson, json_value_end_offset, scan_json_list
 from ganger.sources.saved.limits import MOST_OF_OBJECT, ReadBudget
 from ganger.sources.saved.mapped_text import WINDOW, Text, release_mapped_pages
 from ganger.sources.saved.messages import MESSAGE_PATTERN, TRUNCATED_MESSAGE, kubectl_message_at
@@ -37,8 +37,8 @@ class TextPart(NamedTuple):
     """Where its items are, if that was found with its end."""
 
 
-def split_into_parts(content: Text, name: str, allowance: ReadBudget) -> Iterator[TextPart | str]:
-    """The documents and messages in `content`, in order. Raises BadRequest for malformed JSON."""
+def split_documents_and_messages(content: Text, name: str, allowance: ReadBudget) -> Iterator[TextPart | str]:
+    """Yield the JSON or YAML documents and kubectl's messages, in order. Raises BadRequest."""
     view = memoryview(content)
     start = counted = released = index = 0
     line = 1
@@ -55,7 +55,7 @@ def split_into_parts(content: Text, name: str, allowance: ReadBudget) -> Iterato
             is_open, start = marker[0].startswith(b"-"), marker.end()
             continue
         if begins_json is None and (message := kubectl_message_at(content, start)):
-            allowance.count_other_text(message[1] - start)
+            allowance.count_non_dump_bytes(message[1] - start)
             is_open, (text, start) = False, message
             yield text
             continue
@@ -64,11 +64,11 @@ def split_into_parts(content: Text, name: str, allowance: ReadBudget) -> Iterato
         end = (
             None
             if begins_json is None
-            else _end_of_json(content, view, begins_json.end(), name, index, allowance)
+            else _scan_json_document(content, view, begins_json.end(), name, index, allowance)
         )
         if begins_json is None or end is None:
             part = TextPart(start, _end_of_yaml(content, start, allowance), index, line, is_json=False)
-            allowance.count_other_text(part.end - start)
+            allowance.count_non_dump_bytes(part.end - start)
         elif isinstance(end, JsonList):
             part = TextPart(begins_json.end(), end.end, index, line, is_json=True, listed=end)
         else:
@@ -80,25 +80,25 @@ def split_into_parts(content: Text, name: str, allowance: ReadBudget) -> Iterato
 def _skip_blanks(content: Text, start: int, allowance: ReadBudget) -> int:
     found = _BLANK.match(content, start, start + MAX_FILE_BYTES + 1)
     end = start if found is None else found.end()
-    allowance.count_other_text(end - start)
+    allowance.count_non_dump_bytes(end - start)
     return end
 
 
-def _end_of_json(
+def _scan_json_document(
     content: Text, view: memoryview, start: int, name: str, index: int, allowance: ReadBudget
 ) -> JsonList | int | None:
-    """The list at `start`, or the end of another JSON value; None if it may be YAML in flow style."""
+    """Return the list at `start`, or the end of another JSON value; None if it may be flow-style YAML."""
     stop = len(content)
     try:
         if not isinstance(content, bytes) and (listed := scan_json_list(view, start, allowance)):
             return listed
-        end = end_of_value(view[: (stop := start + MAX_FILE_BYTES + 1)], start)
+        end = json_value_end_offset(view[: (stop := start + MAX_FILE_BYTES + 1)], start)
         if end - start > MOST_OF_OBJECT:
-            allowance.count_other_text(end - start)
+            allowance.count_non_dump_bytes(end - start)
         return end
     except NotJson as error:
         if error.offset is None and stop < len(content):
-            allowance.count_other_text(stop - start)
+            allowance.count_non_dump_bytes(stop - start)
         if error.offset is None:
             raise BadRequest(f"{name} {TRUNCATED_MESSAGE}") from error
         if len(content) - start <= _MAX_FLOW_YAML_BYTES or content.find(b'"', start, error.offset) < 0:

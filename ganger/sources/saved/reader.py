@@ -25,18 +25,18 @@ from ganger.sources.saved.limits import ReadBudget
 from ganger.sources.saved.mapped_text import Text, release_mapped_pages
 from ganger.sources.saved.messages import (
     describe_forbidden_kinds,
-    is_failure_message,
+    is_kubectl_error_message,
     unsupported_format_message,
 )
 from ganger.sources.saved.objects import SavedObject, objects_in_json
-from ganger.sources.saved.parts import TextPart, split_into_parts
+from ganger.sources.saved.parts import TextPart, split_documents_and_messages
 from ganger.store.errors import BadArchive, TooLarge
 from ganger.store.files.compression import as_utf8_stream, open_decompressed
 
 
 @dataclass
 class SavedFile:
-    """A text in UTF-8, by its `path` in a folder or an archive; that is empty for a single file."""
+    """An input file in UTF-8. `path` is its path in a folder or an archive; empty for a single file."""
 
     name: str
     path: str
@@ -95,22 +95,24 @@ def read_saved_files(
     *,
     recursive: bool = True,
     only_scheduling: bool = False,
-    asked: str = "",
+    asked_kind: str = "",
 ) -> SavedFiles:
     """Read the files in `source`, which messages call `name`. Raises BadRequest, BadArchive and TooLarge.
 
     With `only_scheduling`, the files of a folder or an archive are passed over that name no kind of use.
-    `asked` is the kind in the user's question.
+    `asked_kind` is the kind in the user's question.
     """
-    reading = _FileCollector(name, only_scheduling=only_scheduling, asked=asked)
+    reading = _FileCollector(name, only_scheduling=only_scheduling, asked=asked_kind)
     if not isinstance(source, Path):
-        reading.add_file(BytesIO(ReadBudget(name).read(source)))
+        reading.add_file(BytesIO(ReadBudget(name).read_all_within_limit(source)))
     elif source.is_dir():
         for member in walk_folder(source, reading.allowance, recursive=recursive):
-            reading.add_member(member)
+            reading.add_folder_or_archive_entry(member)
     else:
         with source.open("rb") as file:
-            reading.add_file(file if file.seekable() else BytesIO(ReadBudget(name).read(file)))
+            reading.add_file(
+                file if file.seekable() else BytesIO(ReadBudget(name).read_all_within_limit(file))
+            )
     return reading.split_and_finish()
 
 
@@ -127,25 +129,25 @@ class _FileCollector:
         self._others = 0
 
     def add_file(self, file: BinaryIO) -> None:
-        """Take a file that can seek."""
+        """Add a single file, or the files in an archive. `file` must be seekable."""
         with closing(open_decompressed(cast(BinaryIO, BytesIO(file.read(2 << 20))))) as first:
             beginning = first.read(TAR_BLOCK_BYTES)
         file.seek(0)
         if problem := unsupported_format_message(beginning):
             raise BadRequest(f"{self._name} {problem}")
         if is_archive(beginning):
-            visit_archive_files(file, self._name, self.allowance, self.add_member)
+            visit_archive_files(file, self._name, self.allowance, self.add_folder_or_archive_entry)
         else:
-            self.allowance.check_size(file.seek(0, SEEK_END))
+            self.allowance.check_dump_size(file.seek(0, SEEK_END))
             file.seek(0)
             self._saved.files.append(SavedFile(self._name, "", self._read_text(file)))
 
-    def add_member(self, member: Member) -> None:
+    def add_folder_or_archive_entry(self, member: Member) -> None:
         path, name = member.path, f"{self._name.rstrip('/')}/{member.path}"
         if bundles.is_named_like_an_archive(path):
             self._archives.append(path)
             return
-        if not bundles.may_have_objects(path):
+        if not bundles.is_json_or_yaml_file_name(path):
             self._others += 1
             return
         try:
@@ -155,9 +157,9 @@ class _FileCollector:
             raise BadRequest(f"{name}, {error}") from error
         if bundles.is_cluster_info_file_name(path):
             self._saved.lacks.append(bundles.CLUSTER_INFO_NOTE)
-        if bundles.is_errors_file(path):
+        if bundles.is_troubleshoot_errors_file(path):
             self._saved.lacks += describe_forbidden_kinds([content[: 1 << 20].decode(errors="replace")])
-        elif not self._only_scheduling or bundles.is_about_scheduling(path, content, self._asked):
+        elif not self._only_scheduling or bundles.mentions_needed_kind(path, content, self._asked):
             self._saved.files.append(SavedFile(name, path, content))
         else:
             self._others += 1
@@ -175,7 +177,7 @@ class _FileCollector:
             saved.notes.append(inner)
         for file in saved.files:
             with saved.skip_errors_if_unneeded(file, self._asked) if self._only_scheduling else nullcontext():
-                self._split_file(file)
+                self._split_file_into_documents(file)
         if self._others and self._only_scheduling:
             saved.notes.append(
                 f"{self._name}: passed over {count_noun(self._others, 'file')} of other content"
@@ -185,16 +187,20 @@ class _FileCollector:
 
     def _read_text(self, file: IO[bytes]) -> Text:
         with as_utf8_stream(open_decompressed(cast(BinaryIO, file), is_dump=self._only_scheduling)) as text:
-            return self.allowance.read_dump(text) if self._only_scheduling else self.allowance.read(text)
+            return (
+                self.allowance.read_or_mmap_large_dump(text)
+                if self._only_scheduling
+                else self.allowance.read_all_within_limit(text)
+            )
 
-    def _split_file(self, file: SavedFile) -> None:
-        for part in split_into_parts(file.content, file.name, self.allowance):
+    def _split_file_into_documents(self, file: SavedFile) -> None:
+        for part in split_documents_and_messages(file.content, file.name, self.allowance):
             if isinstance(part, TextPart):
                 file.parts.append(part)
             elif part:
                 file.messages.append(part)
         implied = bundles.type_meta_from_path(file.path)
-        file.documents = [self._objects_in(file, part, implied) for part in file.parts]
+        file.documents = [self._objects_in_document(file, part, implied) for part in file.parts]
         release_mapped_pages()
         if not file.path and bundles.is_cluster_info_output(file.content, len(file.parts)):
             self._saved.lacks.append(bundles.CLUSTER_INFO_NOTE)
@@ -203,12 +209,14 @@ class _FileCollector:
         for message in dict.fromkeys(file.messages):
             if forbidden := list(describe_forbidden_kinds([message])):
                 self._saved.lacks += forbidden
-            elif is_failure_message(message):
+            elif is_kubectl_error_message(message):
                 self._saved.lacks.append(f"{file.name} may lack objects, since kubectl said: {message}")
             else:
                 self._saved.notes.append(f"{file.name}: kubectl said: {message}")
 
-    def _objects_in(self, file: SavedFile, part: TextPart, implied: dict[str, Any]) -> Iterator[SavedObject]:
+    def _objects_in_document(
+        self, file: SavedFile, part: TextPart, implied: dict[str, Any]
+    ) -> Iterator[SavedObject]:
         if part.is_json:
             return objects_in_json(file.content, part, file.name, self.allowance, implied)
         from ganger.sources.saved.yaml_objects import objects_in_yaml

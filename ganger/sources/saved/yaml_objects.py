@@ -28,7 +28,7 @@ _END_OF_ITEMS: Final = re.compile(rb"\n[^\s#-]")
 def objects_in_yaml(
     content: Text, part: TextPart, source: str, allowance: ReadBudget, implied: dict[str, Any]
 ) -> Iterator[SavedObject]:
-    """As `objects_in_json`. Each item of a list in block style is read as a document of its own."""
+    """Yield the objects in a YAML document. Each item of a list in block style is parsed alone."""
     if content.startswith(b"- ", part.start):
         first, last, dash = part.start, part.end, b"- "
     elif found := _ITEMS.search(content, part.start, part.end):
@@ -129,7 +129,7 @@ def try_fast_yaml_parse(text: bytes) -> tuple[dict[str, Any], bytes | None] | No
     if len(text) > _MAX_BYTES:
         return None
     try:
-        value = _parse_pod_with_cached_env(text) or _load_if_plain(text)
+        value = _parse_pod_with_cached_env(text) or _load_with_ryaml_if_safe(text)
         encoded = msgspec.json.encode(value)
     except (ValueError, TypeError):  # the other reader reports what is wrong, and where
         return None
@@ -155,7 +155,7 @@ def _parse_pod_with_cached_env(text: bytes) -> Any:
         if (
             len(lines) <= _MAX_ENV_BYTES
             and next(_occurrence_counter(lines))
-            and (env := _parse_env_list(lines))
+            and (env := _parse_container_env_yaml(lines))
         ):
             rest += [text[done : found.start(1)], b" %d" % mark]
             cut[mark], done = env, found.end()
@@ -165,7 +165,7 @@ def _parse_pod_with_cached_env(text: bytes) -> Any:
     if short.count(b"%d" % (_MARK // 1_000_000)) != len(cut):
         return None
     try:
-        pod = _load_if_plain(short)
+        pod = _load_with_ryaml_if_safe(short)
         for container in (*pod["spec"]["containers"], *pod["spec"].get("initContainers", ())):
             if isinstance(container.get("env"), int):
                 container["env"] = cut.pop(container["env"])
@@ -176,21 +176,21 @@ def _parse_pod_with_cached_env(text: bytes) -> Any:
 
 @lru_cache(maxsize=_ENV_CACHE_SIZE)
 def _occurrence_counter(_lines: bytes) -> Iterator[int]:
-    """Counts from 0. Lines that no other Pod has are cheaper to parse where they stand."""
+    """Return a counter of how often these lines were seen. Unique ones are cheaper to parse in place."""
     return count()
 
 
 @lru_cache(maxsize=_ENV_CACHE_SIZE)
-def _parse_env_list(lines: bytes) -> Any:
-    """The list in `lines`; None in case of doubt."""
+def _parse_container_env_yaml(lines: bytes) -> Any:
+    """Parse the YAML list of a container's `env`; None if the fast parser is not safe for it."""
     try:
-        return None if b"\r" in lines else _load_if_plain(lines + b"\n")
+        return None if b"\r" in lines else _load_with_ryaml_if_safe(lines + b"\n")
     except ValueError:  # the lines may be a part of a quoted text
         return None
 
 
-def _load_if_plain(text: bytes) -> Any:
-    """The value in `text`; None if that is not plain. Raises ValueError if it is malformed."""
+def _load_with_ryaml_if_safe(text: bytes) -> Any:
+    """Parse YAML with ryaml; None if its result could differ. Raises ValueError if malformed."""
     import ryaml
 
     return ryaml.loads(text.decode()) if _is_safe_for_ryaml(text) else None
@@ -201,14 +201,14 @@ def _is_safe_for_ryaml(text: bytes) -> bool:
         return False
     if (b"\\" in text or not text.isascii()) and _DOUBTFUL_TEXT.search(text):
         return False
-    if _has_harmless_words(text):
+    if _has_no_ambiguous_scalars(text):
         return True
     # Scripts and JSON in a block of text have words that mean nothing there.
     is_tame = text.count(b"[") + text.count(b"{") <= _MAX_BRACKETS and _ANCHOR.search(text) is None
-    return is_tame and b": |" in text and _has_harmless_words(_BLOCK_OF_TEXT.sub(b"", text))
+    return is_tame and b": |" in text and _has_no_ambiguous_scalars(_BLOCK_OF_TEXT.sub(b"", text))
 
 
-def _has_harmless_words(text: bytes) -> bool:
+def _has_no_ambiguous_scalars(text: bytes) -> bool:
     new = set(text.split()).difference(_harmless)
     if any(_DOUBTFUL_WORD.match(word) and not _SURE_WORD.fullmatch(word) for word in new):
         return False

@@ -9,7 +9,7 @@ from ganger.domain.state.snapshots.codec import FORMAT, encode_state
 from ganger.domain.state.state import State
 from ganger.history.history import decode_attempt
 from ganger.history.times.moments import Moment
-from ganger.replay.exporting.log_window import window_beginning_at
+from ganger.replay.exporting.log_window import build_window_beginning
 from ganger.store.beginning_rows import ForkOrigin
 from ganger.store.branch import Branch, BranchSnapshots
 from ganger.store.chain import LogHead
@@ -20,7 +20,7 @@ from ganger.whatif.forking.record_replay import RecordReplayer
 from ganger.whatif.forking.request_replay import RequestReplayer
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.cycle_worker import Limits, Worker, earliest
+from ganger.worker.cycle_worker import Limits, Worker, earliest_time
 
 _MAX_IN_MEMORY_BYTES = 64 << 20
 """A fork's log up to this size in bytes is not written to a temporary file when it is saved."""
@@ -53,8 +53,7 @@ class Fork:
         return self.cluster.state
 
     @property
-    def has_decision_due(self) -> bool:
-        """Whether an entity is due to be scheduled."""
+    def is_attempt_due(self) -> bool:
         due = self._worker.next_decision_time()
         return due is not None and due <= self.clock.now()
 
@@ -64,7 +63,7 @@ class Fork:
         return self._worker.step()
 
     def replay_due_request(self) -> bool:
-        """Make the next request if it is due; False if it is not."""
+        """Replay the next request of the parent's log if it is due; return False if it is not."""
         asked = self.requests.next_due
         if asked is None or asked > self.clock.now():
             return False
@@ -85,7 +84,7 @@ class Fork:
 
 
 class AttemptSchedule:
-    """The attempts in `log` after position `after` up to `until`. An unchanged fork repeats their times."""
+    """The times of the scheduling attempts in `log` after `after` up to `until`, for a fork to repeat."""
 
     def __init__(self, log: EventLog, after: int, until: int) -> None:
         found = log.events_of_type(ATTEMPT, after=after, until=until)
@@ -105,7 +104,7 @@ class AttemptSchedule:
         return attempt.at if request is None or attempt.snapshot < request else None
 
     def is_exhausted(self, fork: Fork) -> bool:
-        """Whether `fork` has reached the end of the log."""
+        """Return True if `fork` has repeated all attempts and requests of the log."""
         return self.next_attempt_time(fork) is None and fork.requests.next_position is None
 
 
@@ -124,13 +123,13 @@ def save_fork(fork: Fork, name: str) -> LogHead:
     origin = ForkOrigin(branch.trunk.stream, branch.base.position, branch.base.hash)
     with SpooledTemporaryFile(max_size=_MAX_IN_MEMORY_BYTES) as file:
         out = cast(BinaryIO, file)
-        export_log(branch, out, beginning=window_beginning_at(fork.cluster, branch.base.position))
+        export_log(branch, out, beginning=build_window_beginning(fork.cluster, branch.base.position))
         file.seek(0)
         return import_log(branch.store, name, out, origin=origin)
 
 
 def create_forks(parent: Cluster, moment: Moment, count: int, *, head: int) -> list[Fork]:
-    """`count` forks of `parent`, whose log is taken to end at `head`, at one moment, the end of a batch.
+    """Create `count` forks of `parent` at `moment`, the end of a batch. They replay its log to `head`.
 
     Raises Expired.
     """
@@ -140,7 +139,7 @@ def create_forks(parent: Cluster, moment: Moment, count: int, *, head: int) -> l
     return [Fork(parent, moment, body, head) for _ in range(count)]
 
 
-def advance_together(
+def run_forks_in_lockstep(
     forks: Sequence[Fork],
     *,
     pace: AttemptSchedule | None = None,
@@ -177,33 +176,34 @@ def advance_together(
 
 
 def _step_forks(forks: Sequence[Fork], pace: AttemptSchedule | None) -> bool:
-    """Do the next due step in each fork; False if there was none."""
+    """Do the next due step in each fork; return False if there was none."""
     first, *others = forks
     if pace is None or pace.is_exhausted(first):
-        return _eager_any(fork.replay_due_request() or fork.step_worker() for fork in forks)
+        return _any_without_short_circuit(fork.replay_due_request() or fork.step_worker() for fork in forks)
     turn = pace.next_attempt_time(first)
     has_turn = turn is not None and turn <= first.clock.now()
-    if _eager_any(fork.step_worker(int(has_turn)) for fork in forks):
+    if _any_without_short_circuit(fork.step_worker(int(has_turn)) for fork in forks):
         return True
-    if not first.has_decision_due and _eager_any(fork.step_worker() for fork in others):
+    if not first.is_attempt_due and _any_without_short_circuit(fork.step_worker() for fork in others):
         return True
-    return (turn is None or has_turn) and _eager_any(fork.replay_due_request() for fork in forks)
+    return (turn is None or has_turn) and _any_without_short_circuit(
+        fork.replay_due_request() for fork in forks
+    )
 
 
 def _next_due_time(forks: Sequence[Fork], pace: AttemptSchedule | None) -> int | None:
-    """The next time at which `_step_forks` has something to do; None: never."""
+    """Return the time of the next request, attempt or timer in any fork; None if there is none."""
     first, *_ = forks
     turn = None if pace is None else pace.next_attempt_time(first)
     waits = turn is not None and turn > first.clock.now()
     # In forks of a record, the same Pod can end at different times.
-    request = earliest(*(fork.requests.next_due for fork in forks))
-    return earliest(turn if waits else request, *(fork.next_worker_time() for fork in forks))
+    request = earliest_time(*(fork.requests.next_due for fork in forks))
+    return earliest_time(turn if waits else request, *(fork.next_worker_time() for fork in forks))
 
 
 def _only_timeouts_are_left(forks: Sequence[Fork]) -> bool:
     return any(fork.state.assumed for fork in forks) and all(fork.has_settled for fork in forks)
 
 
-def _eager_any(moved: Iterable[bool]) -> bool:
-    """Whether any of `moved` is true. All items are evaluated."""
+def _any_without_short_circuit(moved: Iterable[bool]) -> bool:
     return bool(sum(moved))

@@ -90,7 +90,7 @@ class TimelineRecorder:
         )
 
     def resources_at(self, time: int, wanted: str) -> dict[str, ResourceInTime]:
-        """The offered resources and `wanted` at `time`, which is not before the first record."""
+        """Return the use of the offered resources and of `wanted` at `time`, from the first record on."""
         _, totals = self._totals[bisect_right(self._totals, time, key=lambda each: each[0]) - 1]
         return resource_amounts_in(totals, [wanted])
 

@@ -1,12 +1,12 @@
-"""What happens to groups and single Pods in a fork."""
+"""Tracks the starts, evictions and verdicts of groups and single Pods in a fork."""
 
 from collections.abc import Iterable, Iterator
 
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from ganger.advising.unjudged_reasons import unjudged_reasons_for
-from ganger.advising.unread_kinds import unread_kinds
+from ganger.advising.unmodelled_reasons import unmodelled_reasons_for_pods
+from ganger.advising.unread_kinds import unread_kinds_needed_by
 from ganger.domain.describing.advice import advice_on_entity
 from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.kube.times import rfc3339_micro
@@ -99,13 +99,13 @@ class OutcomeTracker:
         self._left: dict[str, str] = {}
         """The nodes that were deleted, by the Pods that are still on them."""
         self._touched: set[str] = set()
-        self._unexplained = dict(_unexplained_refusals(fork.state))
+        self._unexplained = dict(_unmodelled_refusal_reasons(fork.state))
         for pod in _pending_pods(fork.state):
             self._record_wait_start(_entity_name(pod.group, pod.key), pod.queued_us)
-        fork.cluster.listen(self._on_events)
+        fork.cluster.listen(self._record_events)
 
-    def affected_entities(self) -> set[str]:
-        """Every entity that waits, or that had an event."""
+    def waiting_or_touched_entities(self) -> set[str]:
+        """Return the groups and single Pods that wait, or that had an event in the fork."""
         return self._touched | {_entity_name(pod.group, pod.key) for pod in _pending_pods(self._fork.state)}
 
     def outcome_of(self, entity: str) -> EntityOutcome | None:
@@ -142,38 +142,40 @@ class OutcomeTracker:
         if state.observed is None:
             return ()
         placed = [state.pods[key] for key in self._nodes.get(entity, ()) if key in state.pods]
-        return tuple(kind.name for kind in unread_kinds(state, placed))
+        return tuple(kind.name for kind in unread_kinds_needed_by(state, placed))
 
     def unmodelled_reasons_for(self, entity: str) -> tuple[str, ...]:
         """Return the real scheduler's reasons that ganger does not find, if the fork has bound `entity`."""
         return self._unexplained.get(entity, ()) if self._nodes.get(entity) else ()
 
-    def _on_events(self, state: State, events: Iterable[Event]) -> None:
+    def _record_events(self, state: State, events: Iterable[Event]) -> None:
         for event in events:
             match event.payload:
                 case PodAdded() as added:
                     self._record_wait_start(_entity_name(added.group, added.key), event.at)
                 case PodUpdated() | PodDeleted() as changed:
-                    entity = self._mark_affected(changed.group, changed.key)
+                    entity = self._mark_entity_touched(changed.group, changed.key)
                     if changed.key in self._left:
                         self._record_orphan_end(state.pods.get(changed.key), changed.key, entity, event.at)
                 case PodGroupAdded() | PodGroupUpdated() | PodGroupDeleted() as group:
-                    self._mark_affected(group.key, "")
+                    self._mark_entity_touched(group.key, "")
                 case PodBound() as bound:
-                    entity = self._mark_affected(bound.group, bound.pod)
+                    entity = self._mark_entity_touched(bound.group, bound.pod)
                     self._started.setdefault(entity, event.at)
                     self._nodes.setdefault(entity, {})[bound.pod] = bound.node
                 case NodeDeleted() as gone:
                     for pod in state.pods.values():
                         if pod.node == gone.key and pod.deletion is None and not pod.terminal:
-                            self._mark_affected(pod.group, pod.key)
+                            self._mark_entity_touched(pod.group, pod.key)
                             self._left[pod.key] = gone.key
                 case NodeAdded() as back:
                     self._left = {pod: node for pod, node in self._left.items() if node != back.key}
                 case BindingFailed() as failed:
-                    self._nodes.get(self._mark_affected(failed.group, failed.pod), {}).pop(failed.pod, None)
+                    self._nodes.get(self._mark_entity_touched(failed.group, failed.pod), {}).pop(
+                        failed.pod, None
+                    )
                 case PodEvicted() as evicted:
-                    entity = self._mark_affected(evicted.group, evicted.pod)
+                    entity = self._mark_entity_touched(evicted.group, evicted.pod)
                     self._nodes.get(entity, {}).pop(evicted.pod, None)
                     self._left.pop(evicted.pod, None)
                     self._evicted.setdefault(entity, []).append(
@@ -203,7 +205,7 @@ class OutcomeTracker:
         self._touched.add(entity)
         self._began[entity] = min(at, self._began.get(entity, at))
 
-    def _mark_affected(self, group: str | None, pod: str) -> str:
+    def _mark_entity_touched(self, group: str | None, pod: str) -> str:
         entity = _entity_name(group, pod)
         self._touched.add(entity)
         return entity
@@ -221,11 +223,13 @@ def _unfinished_pods(state: State, kind: str, key: str) -> list[Pod]:
     return [state.pods[each] for keys in (members.pending, members.bound, members.foreign) for each in keys]
 
 
-def _unexplained_refusals(state: State) -> Iterator[tuple[str, tuple[str, ...]]]:
+def _unmodelled_refusal_reasons(state: State) -> Iterator[tuple[str, tuple[str, ...]]]:
     """Yield entities with volumes and room that the real scheduler refuses, with its unmodelled reasons."""
     for entity in state.queue.entities.values() if state.observed is not None else ():
         pods = [pod for pod in state.pending_pods_of(entity) if pod.spec.volumes is not None]
-        reasons = unjudged_reasons_for(state, pods, (pod.condition.message for pod in pods if pod.condition))
+        reasons = unmodelled_reasons_for_pods(
+            state, pods, (pod.condition.message for pod in pods if pod.condition)
+        )
         advice = advice_on_entity(state, entity, state.at) if reasons and entity.gate is None else None
         if advice is not None and advice.agreement != AGREES:
             yield from ((_entity_name(pod.group, pod.key), reasons) for pod in pods)

@@ -29,7 +29,7 @@ from ganger.whatif.forking.request_replay import RequestReplayer, replay_pod_upd
 from ganger.worker.batch import Batch
 from ganger.worker.cluster import Cluster
 from ganger.worker.controllers.controller import existing_manifest
-from ganger.worker.cycle_worker import earliest
+from ganger.worker.cycle_worker import earliest_time
 from ganger.worker.kubelet import pod_status_of
 
 
@@ -49,7 +49,7 @@ class RecordedPodTimes(msgspec.Struct, kw_only=True):
 
     @property
     def was_deleted(self) -> bool:
-        """Whether something other than its scheduler stopped it before it had finished."""
+        """Return True if the Pod was stopped before it finished, other than by preemption."""
         return self.stopped is not None and self.phase is None and not self.preempted
 
     def finish_time_from(self, start: int | None) -> int | None:
@@ -77,21 +77,23 @@ def read_pod_times(
             case ev.PodEvicted():
                 life.preempted = True
             case ev.PodAdded() | ev.PodUpdated() as changed:
-                _apply_pod_change(life, changed, stored.at)
+                _update_times_from_pod_event(life, changed, stored.at)
             case ev.VerdictObserved() as verdict if (
                 verdict.condition == DISRUPTION_TARGET or verdict.reason in PREEMPTION_REASONS
             ):
                 life.preempted = verdict.status == "True" and verdict.reason in PREEMPTION_REASONS
             case ev.PodDeleted():
                 life.gone = stored.at
-                _set_end_time(life, stored.at)
+                _set_stop_and_end_if_unset(life, stored.at)
                 break
             case _:
                 pass
     return life
 
 
-def _apply_pod_change(life: RecordedPodTimes, changed: ev.PodAdded | ev.PodUpdated, at: int) -> None:
+def _update_times_from_pod_event(
+    life: RecordedPodTimes, changed: ev.PodAdded | ev.PodUpdated, at: int
+) -> None:
     if changed.node is not None:
         life.placed = life.placed or at
     if has_deletion_timestamp(changed):
@@ -100,10 +102,10 @@ def _apply_pod_change(life: RecordedPodTimes, changed: ev.PodAdded | ev.PodUpdat
     if phase in TERMINAL_PHASES:
         if life.stopped is None and life.placed is not None:
             life.phase = phase
-        _set_end_time(life, at)
+        _set_stop_and_end_if_unset(life, at)
 
 
-def _set_end_time(life: RecordedPodTimes, at: int) -> None:
+def _set_stop_and_end_if_unset(life: RecordedPodTimes, at: int) -> None:
     life.stopped, life.ended = life.stopped or at, life.ended or at
 
 
@@ -135,10 +137,10 @@ class ReplayedPod:
     manifest: int
     life: RecordedPodTimes
     ends_like: RecordedPodTimes
-    """`life`, that of its replacement, or that of the last member of its deleted group."""
+    """The times that decide the Pod's end: its own, its replacement's, or its group's last member's."""
     started: int | None = None
     creation: ev.PodAdded | None = None
-    """Set until the fork has it: it waits while its name is taken, or while it has a `stand_in`."""
+    """The pending creation of the Pod. It is delayed while the name is taken, or by a `stand_in`."""
     stand_in: "ReplayedPod | None" = None
     replacement: "ReplayedPod | None" = None
 
@@ -152,7 +154,7 @@ class ReplayedPod:
         return self.creation is not None or (pod is not None and not pod.terminal and pod.deletion is None)
 
     def next_step_time(self, state: State) -> int | None:
-        """When the fork creates, finishes or removes it; None if something else must happen first."""
+        """Return when the fork creates, finishes or removes the Pod; None if an event must come first."""
         if self.creation is not None:
             return 0 if self.stand_in is None and self.key not in state.pods else None
         pod, life = self.pod_in_fork(state), self.ends_like
@@ -164,9 +166,9 @@ class ReplayedPod:
             return self.life.ended
         evicted = None if pod.deletion is None else self.life.shutdown_time_from(pod.deletion.at)
         if not life.was_deleted:
-            return earliest(evicted, life.finish_time_from(self.started))
+            return earliest_time(evicted, life.finish_time_from(self.started))
         shuts_down = life is self.life and pod.bound_to is not None
-        return earliest(evicted, life.ended if shuts_down else life.stopped)
+        return earliest_time(evicted, life.ended if shuts_down else life.stopped)
 
 
 class _PodAtFork(NamedTuple):
@@ -176,7 +178,7 @@ class _PodAtFork(NamedTuple):
 
 
 class PodReplayer:
-    """The Pods in `log`, up to position `until`, for `fork`, which has just begun.
+    """Creates and ends in a new `fork` the Pods that `log` has recorded, up to position `until`.
 
     The life of a Pod is read when the first event concerns it, so the cost follows the simulated time.
     """
@@ -192,7 +194,7 @@ class PodReplayer:
         self._named: defaultdict[str, list[ReplayedPod]] = defaultdict(list)
         self._plans: list[tuple[int, int, ReplayedPod]] = []
         self._order = count()
-        fork.listen(self._on_events)
+        fork.listen(self._reschedule_changed_pods)
 
     def pods_with_key(self, key: str) -> list[ReplayedPod]:
         """The Pods with this key that still matter. The last is the newest in the record."""
@@ -215,12 +217,12 @@ class PodReplayer:
         self.schedule_next_step(new)
 
     def schedule_next_step(self, recorded: ReplayedPod) -> None:
-        """Note when `recorded` is due. Plans that are out of date are dropped when they come first."""
+        """Put the next step of `recorded` on the heap. Stale entries are dropped when they surface."""
         if (due := recorded.next_step_time(self._fork.state)) is not None:
             heapq.heappush(self._plans, (due, next(self._order), recorded))
 
     def next_due(self) -> int | None:
-        """When `run_due_step` has something to do, in microseconds; None if nothing is planned."""
+        """Return the time of the next step of any Pod, in microseconds; None if nothing is planned."""
         while self._plans:
             due, _, recorded = self._plans[0]
             if due == recorded.next_step_time(self._fork.state):
@@ -229,7 +231,7 @@ class PodReplayer:
         return None
 
     def run_due_step(self, batch: Batch) -> None:
-        """Put into `batch` the step whose time `next_due` has just returned."""
+        """Add to `batch` the creation, end or removal of the Pod whose time `next_due` just returned."""
         *_, recorded = heapq.heappop(self._plans)
         if recorded.creation is not None:
             batch.payloads.append(recorded.creation)
@@ -242,7 +244,7 @@ class PodReplayer:
         else:
             batch.remove(POD, pod.key)
 
-    def pods_without_end(self) -> list[str]:
+    def spared_pods_without_end_time(self) -> list[str]:
         """The keys of the spared Pods which run in the fork, and for which the record has no end."""
         return [
             each.key
@@ -254,14 +256,14 @@ class PodReplayer:
             and each.is_active_in_fork(self._fork.state)
         ]
 
-    def _on_events(self, state: State, events: Iterable[ev.Event]) -> None:
+    def _reschedule_changed_pods(self, state: State, events: Iterable[ev.Event]) -> None:
         for event in events:
             if isinstance(event.payload, ev.PodAdded | ev.PodUpdated | ev.PodDeleted):
-                self._on_pod_changed(state, event.payload.key, event.at)
+                self._sync_pod_and_reschedule(state, event.payload.key, event.at)
             elif isinstance(event.payload, ev.PodBound | ev.PodPlaced | ev.PodEvicted):
-                self._on_pod_changed(state, event.payload.pod, event.at)
+                self._sync_pod_and_reschedule(state, event.payload.pod, event.at)
 
-    def _on_pod_changed(self, state: State, key: str, at: int) -> None:
+    def _sync_pod_and_reschedule(self, state: State, key: str, at: int) -> None:
         named = self.pods_with_key(key)
         if named and key in state.pods and not any(each.pod_in_fork(state) for each in named):
             # The change has created the Pod again, for example with another priority. Its work is the same.
@@ -280,7 +282,7 @@ _JOB_INDEX: Final = "batch.kubernetes.io/job-completion-index"
 
 
 class RecordReplayer(RequestReplayer):
-    """The requests in `record` for `fork`. Pods begin and end by the rules of `PodReplayer`."""
+    """Replays in `fork` the requests that `record` has observed. `PodReplayer` starts and ends Pods."""
 
     def __init__(self, record: Cluster, fork: Cluster, until: int) -> None:
         super().__init__(record, fork, until)
@@ -294,11 +296,11 @@ class RecordReplayer(RequestReplayer):
 
     @property
     def next_due(self) -> int | None:
-        return earliest(self._pods.next_due(), super().next_due)
+        return earliest_time(self._pods.next_due(), super().next_due)
 
     @property
     def pods_without_end(self) -> list[str]:
-        return self._pods.pods_without_end()
+        return self._pods.spared_pods_without_end_time()
 
     def replay_next(self) -> None:
         due = self._pods.next_due()
@@ -327,7 +329,7 @@ class RecordReplayer(RequestReplayer):
                 self._delete_group(batch, key)
                 return True
             case ev.CompositePodGroupDeleted(key=key) if batch.get(COMPOSITE_POD_GROUP.name, key):
-                _delete_when_empty(batch, COMPOSITE_POD_GROUP, key)
+                _delete_group_once_empty(batch, COMPOSITE_POD_GROUP, key)
                 return True
             case ev.PodGroupAdded() | ev.CompositePodGroupAdded() as group if self._is_group_terminating(
                 group
@@ -336,7 +338,7 @@ class RecordReplayer(RequestReplayer):
                 batch.payloads.append(group)
                 return True
             case ev.ObjectObserved() | ev.ObjectGone() as change:
-                batch.payloads += _replay_read_only_change(self._fork.state, change)
+                batch.payloads += _read_only_change_events(self._fork.state, change)
                 return False  # no request to the scheduler
             case _:
                 return super()._replay_event(batch, event)
@@ -372,7 +374,7 @@ class RecordReplayer(RequestReplayer):
         if changed.status is not UNSET:
             return False  # a report of a kubelet
         if recorded.creation is not None:
-            recorded.creation = _merge_into_creation(recorded.creation, changed)
+            recorded.creation = _merge_update_into_pod_added(recorded.creation, changed)
             return True
         if pod is None or (life.ended is not None and life.ended < at):
             return False
@@ -411,7 +413,7 @@ class RecordReplayer(RequestReplayer):
                 each.ends_like = last
                 self._pods.schedule_next_step(each)
         if left:
-            _delete_when_empty(batch, POD_GROUP, key)
+            _delete_group_once_empty(batch, POD_GROUP, key)
         else:
             batch.remove(POD_GROUP, key)
 
@@ -424,7 +426,7 @@ def _replacement_key(key: str, pod: Mapping[str, Any]) -> str:
     return f"{maker}/{labels.get(_JOB_INDEX, '')}"
 
 
-def _merge_into_creation(creation: ev.PodAdded, changed: ev.PodUpdated) -> ev.PodAdded:
+def _merge_update_into_pod_added(creation: ev.PodAdded, changed: ev.PodUpdated) -> ev.PodAdded:
     """`creation` with a change that came before the Pod had a node, such as the removal of a gate."""
     if changed.node is not None:
         return creation
@@ -435,7 +437,7 @@ def _merge_into_creation(creation: ev.PodAdded, changed: ev.PodUpdated) -> ev.Po
 
 
 def _strip_runtime_fields(pod: msgspec.Raw, *, deleted: bool) -> msgspec.Raw:
-    """The manifest without what its scheduler and its kubelet wrote. Its deletion stays if `deleted`."""
+    """Return the Pod without what its scheduler and kubelet wrote. Its deletion stays if `deleted`."""
     manifest = msgspec.json.decode(pod)
     for field in ("phase", "startTime", "nominatedNodeName"):
         manifest.get("status", {}).pop(field, None)
@@ -444,16 +446,16 @@ def _strip_runtime_fields(pod: msgspec.Raw, *, deleted: bool) -> msgspec.Raw:
     return msgspec.Raw(canonical_json(manifest))
 
 
-def _delete_when_empty(batch: Batch, kind: Kind, key: str) -> None:
+def _delete_group_once_empty(batch: Batch, kind: Kind, key: str) -> None:
     """Delete a group so that only its members block that. Nothing in a fork removes other finalizers."""
     group = existing_manifest(batch, kind, key)
     metadata = {**group["metadata"], "finalizers": [PROTECTION_FINALIZER] if kind is POD_GROUP else []}
     metadata.pop("deletionTimestamp", None)
-    batch.overwrite(kind, key, {**group, "metadata": metadata})
+    batch.replace_without_admission(kind, key, {**group, "metadata": metadata})
     batch.delete(kind, key)
 
 
-def _replay_read_only_change(state: State, change: ev.ObjectObserved | ev.ObjectGone) -> list[ev.Payload]:
+def _read_only_change_events(state: State, change: ev.ObjectObserved | ev.ObjectGone) -> list[ev.Payload]:
     """Return the events for a user's change of a read-only object. Statuses and Events are dropped."""
     existing = state.read_objects.get(change.kind, {}).get(change.key)
     if isinstance(change, ev.ObjectGone):

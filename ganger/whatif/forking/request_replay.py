@@ -25,14 +25,14 @@ from ganger.worker.batch import Batch
 from ganger.worker.cluster import Cluster
 from ganger.worker.controllers import manager
 from ganger.worker.controllers.controller import existing_manifest
-from ganger.worker.controllers.volume_claims import with_finalizer
+from ganger.worker.controllers.volume_claims import with_finalizer_if_needed
 from ganger.worker.object_views import record_of
 
 _Update = TypeVar("_Update", bound=ev.Updated)
 
 
 class RequestReplayer:
-    """The requests to `parent` from the beginning of `fork` up to position `until`, in the order of the log.
+    """Replays in `fork` the later requests to `parent`, up to position `until`, in the order of the log.
 
     `made` has the positions of those that were made. Others were no longer possible, such as changes of a
     deleted object.
@@ -60,7 +60,6 @@ class RequestReplayer:
         return []
 
     def replay_next(self) -> None:
-        """Make the next request, if there is one."""
         stored = self._next
         if stored is None:
             return
@@ -81,7 +80,7 @@ def _request_events(log: EventLog, after: int, until: int) -> Iterator[StoredEve
 
 
 def _add_request_to_batch(batch: Batch, state: State, payload: Payload) -> bool:
-    """Put the request in `payload` into `batch`; False if it is not possible in `state`."""
+    """Add the request in `payload` to `batch`; return False if `state` does not allow it."""
     match payload:
         case ev.SchedulerConfigured():
             batch.payloads.append(payload)
@@ -102,7 +101,7 @@ def _add_request_to_batch(batch: Batch, state: State, payload: Payload) -> bool:
             record = record_of(state, ev.kind_of(payload), payload.key)
             if record is None or record.uid != _manifest_uid(payload.object):
                 return False
-            batch.payloads.append(_with_fork_allocation(batch, payload))
+            batch.payloads.append(_with_fork_device_allocation(batch, payload))
             return True
         case ev.BindingFailed():
             pod = state.pods.get(payload.pod)
@@ -152,7 +151,7 @@ def replay_pod_update(batch: Batch, state: State, pod: Pod, updated: ev.PodUpdat
     return True
 
 
-def _with_fork_allocation(batch: Batch, updated: _Update) -> _Update:
+def _with_fork_device_allocation(batch: Batch, updated: _Update) -> _Update:
     """Return `updated` with the devices that its ResourceClaim has in this fork, not those in the log."""
     if not isinstance(updated, ev.ResourceClaimUpdated) or updated.object is UNSET:
         return updated
@@ -168,7 +167,7 @@ def _with_fork_allocation(batch: Batch, updated: _Update) -> _Update:
     status = dict(in_fork.get("status") or {})
     if reported := (requested.get("status") or {}).get("devices"):
         status["devices"] = reported
-    manifest = with_finalizer({**requested, "status": status}, DELETE_PROTECTION, needed=here)
+    manifest = with_finalizer_if_needed({**requested, "status": status}, DELETE_PROTECTION, needed=here)
     return msgspec.structs.replace(updated, object=msgspec.Raw(canonical_json(manifest)))
 
 

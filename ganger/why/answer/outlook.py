@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from ganger.advising.unread_objects import unread_nodes
+from ganger.advising.unread_objects import find_unread_nodes
 from ganger.domain.describing.contention import pod_start_time
 from ganger.domain.findings.codes import BEHIND_CODES, Code
 from ganger.domain.findings.edits import DeleteObject
@@ -123,7 +123,9 @@ def _may_have_more_capacity(case: Case, finding: Finding, findings: Sequence[Fin
     if any(each.status is Effect.UNKNOWN or each.not_judged for each in placing):
         return True
     state = case.state
-    lacks_nodes = state.cached(unread_nodes, state.position, lambda: bool(unread_nodes(case.cluster, state)))
+    lacks_nodes = state.cached(
+        find_unread_nodes, state.position, lambda: bool(find_unread_nodes(case.cluster, state))
+    )
     return lacks_nodes or bool(autoscaler_replies_to_pods(case))
 
 

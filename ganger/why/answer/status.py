@@ -5,8 +5,8 @@ from dataclasses import replace
 
 from msgspec import structs
 
-from ganger.advising.not_judged import describe_unjudged_factor
-from ganger.advising.unjudged_reasons import kind_of_reason
+from ganger.advising.not_judged import describe_unmodelled_factor
+from ganger.advising.unmodelled_reasons import classify_reason
 from ganger.domain.describing.figures import CauseKind, Gate, LogMoment, VerdictKind
 from ganger.domain.describing.next_try import describe_min_count_shortfall
 from ganger.domain.findings.codes import Code
@@ -16,7 +16,7 @@ from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.workloads.trimming.verdicts import GATED
-from ganger.history.observed_preemptions import preemption_of_group, preemption_of_pod
+from ganger.history.observed_preemptions import last_preemption_of_group, preemption_of_pod
 from ganger.why.answer.conclusions import SchedulingStatus
 from ganger.why.answer.explanation import SchedulerVerdict
 from ganger.why.case.absent_members import gang_shortfall
@@ -185,8 +185,8 @@ def _fits_or_unknown_status(
                 status, verdict=VerdictKind.WAITING_ON_BINDING, notes=((opinion.awaited_claim_text or "",),)
             )
     elif unit.scheduling_state is SchedulingState.FITS and (reasons := reported.unjudged_reasons):
-        kind, pods = kind_of_reason(reasons[0]), tuple(pod.name for pod in unit.pods)
-        guess = (f"probably {describe_unjudged_factor(kind.value)}: {', '.join(reasons)}",)
+        kind, pods = classify_reason(reasons[0]), tuple(pod.name for pod in unit.pods)
+        guess = (f"probably {describe_unmodelled_factor(kind.value)}: {', '.join(reasons)}",)
         cause = RootCause(kind=kind, path=(unit.record.subject,), clauses=(guess,), pods=pods)
         return replace(status, cause=cause)
     return status
@@ -199,7 +199,7 @@ def _with_past_preemption_note(unit: SchedulingUnit, status: SchedulingStatus) -
     if isinstance(record, Pod):
         lost = preemption_of_pod(cluster, state, record.subject, record.uid)
     elif quorum is not None and quorum.scheduled < quorum.min_count:
-        lost = preemption_of_group(cluster, state, record)
+        lost = last_preemption_of_group(cluster, state, record)
         if lost is not None and verdict is VerdictKind.SCHEDULED:
             done = sum(pod.group == record.key and pod.phase == "Succeeded" for pod in state.pods.values())
             verdict = VerdictKind.PARTLY_SCHEDULED if quorum.scheduled + done < quorum.min_count else verdict

@@ -20,7 +20,7 @@ from ganger.domain.workloads.jobs.job_view import JobView, view_of
 from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.domain.workloads.read_kinds.objects import find_manifest, is_kind_read, manifests_of_kind
 from ganger.domain.workloads.trimming.declaration import ReadKind
-from ganger.history.lookup.jobs import job_of
+from ganger.history.lookup.jobs import top_level_job_of
 from ganger.why.case.scheduling_unit import SchedulingUnit
 from ganger.why.explaining.analysis import Analysis
 from ganger.why.trial.dry_run_scheduler import SharedStateCopy
@@ -61,7 +61,7 @@ class Case:
         return OwnerLookup.for_cluster(self.cluster, self.manifests_at, self.forked_at)
 
     def job_of(self, record: Pod | Group) -> Ref:
-        return job_of(self.cluster, self.state, record, self.makers)
+        return top_level_job_of(self.cluster, self.state, record, self.makers)
 
     @cached_property
     def record(self) -> Pod | Group | None:

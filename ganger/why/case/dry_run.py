@@ -5,11 +5,16 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.advising.not_judged import UNREAD_GROUP, UNREAD_NODES, find_topology_alias, unjudged_gang_fields
+from ganger.advising.not_judged import (
+    UNREAD_GROUP,
+    UNREAD_NODES,
+    find_topology_key_on_no_node,
+    unmodelled_gang_fields,
+)
 from ganger.advising.scheduler_verdicts import (
     refusal_messages,
 )
-from ganger.advising.unread_objects import unread_nodes, was_ever_in_log
+from ganger.advising.unread_objects import find_unread_nodes, was_ever_in_log
 from ganger.domain.describing.figures import format_subject
 from ganger.domain.state.queue import Lane
 from ganger.why.case.past_cluster import PastCluster
@@ -112,11 +117,11 @@ class DryRunCycle:
                     f"{format_subject(entity.name)} was not read. Save the groups, too", (UNREAD_GROUP,)
                 )
             return None
-        if (nodes := unread_nodes(cluster, state)) is not None and nodes.all_of_them:
+        if (nodes := find_unread_nodes(cluster, state)) is not None and nodes.all_of_them:
             return UnknownReason(nodes.text, (UNREAD_NODES,))
         if self.opinion.judged or self.reported.gang_system is None:
             return None
-        if level := find_topology_alias(state, self.reported.gang_system, self.group):
+        if level := find_topology_key_on_no_node(state, self.reported.gang_system, self.group):
             kind = self.reported.gang_system.topology_aliases
             text = f"no node has the label {level}, but a {kind}, which is not read, may have it as an alias"
             return UnknownReason(text, (kind,))
@@ -128,7 +133,9 @@ class DryRunCycle:
         if not self.state.is_observe_only:
             return False
         return bool(
-            unjudged_gang_fields(self.state, self.unit.manifest_of, self.group, self.unit.pods, all_fit=False)
+            unmodelled_gang_fields(
+                self.state, self.unit.manifest_of, self.group, self.unit.pods, all_fit=False
+            )
         )
 
     @property
@@ -137,7 +144,7 @@ class DryRunCycle:
         if not self.state.is_observe_only:
             return None
         all_fit = self.opinion is not None and self.opinion.decision.binds_all_tried_pods
-        names = unjudged_gang_fields(
+        names = unmodelled_gang_fields(
             self.state, self.unit.manifest_of, self.group, self.unit.pods, all_fit=all_fit
         )
         names = [each for each in names if self.opinion is None or each not in self.opinion.judged]

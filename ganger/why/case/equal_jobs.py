@@ -23,7 +23,7 @@ from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.workloads.creation.refusals import parse_creation_refusal
 from ganger.domain.workloads.jobs.reader import PodRole
 from ganger.domain.workloads.read_scope import is_snapshot_without_history
-from ganger.history.history import attempt_in
+from ganger.history.history import require_attempt_payload
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
@@ -199,12 +199,16 @@ def _first_case_with_equal_attempt(case: Case, unit: SchedulingUnit, likeness: H
     if shared is None or entity is None or any(pod.arrival > entity.snapshot for pod in unit.pods):
         return case
     if not case.state.gpu.holds:  # an earlier release may have held nodes without logging that
-        likeness = likeness, attempt_in(shared.log.event(entity.last_attempt)).scheduler
+        likeness = likeness, require_attempt_payload(shared.log.event(entity.last_attempt)).scheduler
     first = _get_or_cache_case_by_key(case, likeness)
     if first.unit is not None and first.unit.fresh_refused_attempt is not None:
         return first
     return _get_or_cache_case_by_key(
-        case, (likeness, _encode_attempt_without_names(attempt_in(shared.log.event(entity.findings_at))))
+        case,
+        (
+            likeness,
+            _encode_attempt_without_names(require_attempt_payload(shared.log.event(entity.findings_at))),
+        ),
     )
 
 

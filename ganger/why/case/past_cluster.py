@@ -22,8 +22,13 @@ from ganger.domain.workloads.read_scope import (
     lacks_other_namespaces,
     readable_namespaces,
 )
-from ganger.history.history import BOUND_EVENT_TYPES, NODE_ASSIGNMENT_TYPES, attempt_in, newest_event_of
-from ganger.history.lookup.find import found_in_clause, namespaces_with_name
+from ganger.history.history import (
+    BOUND_EVENT_TYPES,
+    NODE_ASSIGNMENT_TYPES,
+    newest_event_of,
+    require_attempt_payload,
+)
+from ganger.history.lookup.find import found_in_namespaces_text, namespaces_with_name
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
 from ganger.why.explaining.analysis import Analysis
@@ -84,10 +89,10 @@ def _prepare_repeated_attempt(cluster: Cluster, position: int) -> RepeatedAttemp
 
 def _read_recorded_attempt(cluster: Cluster, position: int) -> RecordedAttempt:
     """The attempt at `position` with its findings, which may be in an earlier event."""
-    attempt = attempt_in(cluster.event(position))
+    attempt = require_attempt_payload(cluster.event(position))
     if attempt.same_as is None:
         return RecordedAttempt(position, attempt, position, attempt)
-    findings = attempt_in(cluster.event(attempt.same_as))
+    findings = require_attempt_payload(cluster.event(attempt.same_as))
     return RecordedAttempt(position, attempt, attempt.same_as, findings)
 
 
@@ -269,7 +274,7 @@ class PastCluster:
                 verbs = by_count(len(waiting), "refers to it and waits", "refer to it and wait")
                 yield f"{format_pod_names(waiting)} {verbs}"
         if elsewhere := namespaces_with_name(self.state, kind, key.rpartition("/")[2]):
-            yield found_in_clause(elsewhere)
+            yield found_in_namespaces_text(elsewhere)
 
 
 def _placement_time_key(pod: Pod) -> tuple[int, int]:

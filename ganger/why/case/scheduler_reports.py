@@ -12,7 +12,7 @@ from ganger.advising.scheduler_verdicts import (
     is_admitted,
     refusal_messages,
 )
-from ganger.advising.unjudged_reasons import extender_managed_resources, unjudged_reasons_for
+from ganger.advising.unmodelled_reasons import extender_managed_resources, unmodelled_reasons_for_pods
 from ganger.domain.describing.figures import CauseKind, Gate
 from ganger.domain.describing.setbacks import (
     parse_binding_refusal,
@@ -187,7 +187,7 @@ class SchedulerReports:
     @cached_property
     def unjudged_reasons(self) -> tuple[str, ...]:
         """Return the scheduler's reasons for the refusal that ganger does not model."""
-        return unjudged_reasons_for(self.state, self.unit.pods, self.messages)
+        return unmodelled_reasons_for_pods(self.state, self.unit.pods, self.messages)
 
     @cached_property
     def resources_left_to_extender(self) -> tuple[str, ...]:

@@ -7,7 +7,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.advising.not_judged import UNREAD_NODES, UNREAD_PODS
-from ganger.advising.unjudged_reasons import sanitized_reasons
+from ganger.advising.unmodelled_reasons import sanitized_reasons
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage, Topic

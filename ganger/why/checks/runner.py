@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from ganger.advising.not_judged import QUOTA
 from ganger.advising.unread_kinds import unread_kinds_hint
-from ganger.advising.unread_objects import NO_PODS_MESSAGE, has_read_pods
+from ganger.advising.unread_objects import NO_PODS_MESSAGE, is_pod_list_trustworthy
 from ganger.domain.findings.codes import NOT_READ, Code
 from ganger.domain.findings.finding import Effect, Finding, Stage, Topic
 from ganger.domain.findings.headline import sort_headline_first
@@ -74,7 +74,7 @@ def _drop_scheduling_if_leader_ended(findings: Sequence[Finding]) -> Sequence[Fi
 
 def _depends_on_unread_pods(case: Case, findings: Sequence[Finding]) -> bool:
     """Return True if no Pod was read, and only their absence suggests that the job has not started."""
-    if case.forked_at is not None or has_read_pods(case.cluster, case.state):
+    if case.forked_at is not None or is_pod_list_trustworthy(case.cluster, case.state):
         return False
     is_certain = any(
         each.is_blocking and (each.said or not _is_about_missing_pods(each)) for each in findings

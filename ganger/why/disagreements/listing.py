@@ -5,11 +5,11 @@ from itertools import chain, takewhile
 
 import msgspec
 
-from ganger.advising.adviser import finding_digest
+from ganger.advising.adviser import advice_digest
 from ganger.advising.logged_advice import decode_advice
 from ganger.advising.scheduler_verdicts import find_scheduler_refusal, refusal_messages
-from ganger.advising.second_scheduler import ATTEMPT_WINDOW_US, SecondScheduler
-from ganger.advising.unjudged_reasons import unjudged_reasons_for
+from ganger.advising.shadow_scheduler import ATTEMPT_WINDOW_US, ShadowScheduler
+from ganger.advising.unmodelled_reasons import unmodelled_reasons_for_pods
 from ganger.domain.describing.advice import advice_if_binding_is_unfit
 from ganger.domain.describing.event_summaries import describe_advice
 from ganger.domain.errors import BadRequest
@@ -102,7 +102,7 @@ def _advice_unlike_scheduler(cluster: Cluster, first: int, last: int) -> Iterato
         logged = cluster.log.history(DIFFERING_ADVICE, after=first, newest_first=True)
         found = chain(map(decode_advice, logged), _advice_surviving_prune(cluster, first))
     else:
-        made = {finding_digest(each): each for each in _compute_advice(cluster) if each.agreement == DIFFERS}
+        made = {advice_digest(each): each for each in _compute_advice(cluster) if each.agreement == DIFFERS}
         found = sorted(made.values(), key=lambda advice: -advice.snapshot)
     return (advice for advice in found if first <= advice.snapshot <= last)
 
@@ -116,7 +116,7 @@ def _advice_surviving_prune(cluster: Cluster, first: int) -> Iterator[Advised]:
     entities = {advice.entity for advice in takewhile(lambda advice: advice.snapshot < begins, logged)}
     if entities:
         again = map(
-            SecondScheduler(cluster, first_state(cluster.log)).advise_on_listed_refusal, sorted(entities)
+            ShadowScheduler(cluster, first_state(cluster.log)).advise_on_listed_refusal, sorted(entities)
         )
         yield from (advice for advice in again if advice is not None and advice.agreement == DIFFERS)
 
@@ -131,10 +131,10 @@ def _was_written_by_recorder(cluster: Cluster) -> bool:
 
 def _compute_advice(cluster: Cluster) -> Iterator[Advised]:
     if is_snapshot_without_history(cluster.state):
-        scheduler = SecondScheduler(cluster, cluster.state_at(cluster.position))
+        scheduler = ShadowScheduler(cluster, cluster.state_at(cluster.position))
         yield from filter(None, map(scheduler.advise_on_listed_refusal, scheduler.refused_entity_names()))
         return
-    scheduler = SecondScheduler(cluster, first_state(cluster.log))
+    scheduler = ShadowScheduler(cluster, first_state(cluster.log))
     events = (EVENT_READER.decode_event(stored.type, stored.line) for stored in cluster.log.read())
     yield from filter(None, scheduler.advise_on_events(events))
 
@@ -174,7 +174,7 @@ def _confirm_disputed_refusal(cluster: Cluster, state: State, advice: Advised) -
         return None
     later = state if advice.listed else _state_at_time(cluster, advice.at + ATTEMPT_WINDOW_US)
     pods = [state.pods[place.pod] for place in advice.places]
-    if unjudged_reasons_for(state, pods, refusal_messages(cluster, later, record)):
+    if unmodelled_reasons_for_pods(state, pods, refusal_messages(cluster, later, record)):
         return None
     soon = state if advice.listed else _state_at_time(cluster, advice.at + SECOND)
     if DryRunScheduler(cluster, advice.entity, advice.at).confirms_refusal(

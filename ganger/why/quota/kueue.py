@@ -15,7 +15,7 @@ from ganger.domain.quota.tree import QuotaTree
 from ganger.domain.state.state import State
 from ganger.domain.workloads.queues.kueue.reading import kueue_reading
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.history.read_changes import job_of_workload
+from ganger.history.read_object_changes import job_of_workload
 from ganger.why.quota.listing import (
     QueuesOfSystem,
     QuotaFigures,

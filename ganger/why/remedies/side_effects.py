@@ -13,7 +13,7 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.workloads.jobs.job_view import root_group_of, view_of
 from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
-from ganger.history.observed_preemptions import deleted_pods_preemption, preemption_of_group
+from ganger.history.observed_preemptions import last_preemption_of_deleted_pods, last_preemption_of_group
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.job_gpus import loss_if_stopped
 from ganger.why.case.kueue.lookup import queued_workload
@@ -98,9 +98,9 @@ def _possible_preemptor_names(case: Case) -> set[str]:
     cluster, state, ref = case.cluster, case.state, case.ref
     if state.observed is None:
         return set()
-    found = [preemption_of_group(cluster, state, group) for group in case.job.groups]
+    found = [last_preemption_of_group(cluster, state, group) for group in case.job.groups]
     if ref.kind not in SCHEDULED_KINDS:
-        found.append(deleted_pods_preemption(cluster, state, ref.name, ref.namespace))
+        found.append(last_preemption_of_deleted_pods(cluster, state, ref.name, ref.namespace))
     words = (
         word.rstrip(".") for each in _preemption_messages(case) for word in re.findall(r"[\w./-]+", each)
     )

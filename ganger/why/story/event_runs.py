@@ -29,8 +29,8 @@ from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.state.stored_manifests import read_group
-from ganger.history.history import attempt_in, event_ends_pod, pod_phase_in
-from ganger.history.read_changes import LifecycleChange, ReadChange, ReadChangeDescriber
+from ganger.history.history import event_ends_pod, pod_phase_in, require_attempt_payload
+from ganger.history.read_object_changes import LifecycleChange, ObservedChange, ObservedChangeDescriber
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 
@@ -81,7 +81,7 @@ class EventRun:
     batch: int
     settled: int
     found: ev.GroupAttempted | None
-    change: ReadChange | None
+    change: ObservedChange | None
     is_of_subject: bool
     new_minimum: int | None = None
     payloads: list[ev.Payload] = field(default_factory=list)
@@ -284,8 +284,8 @@ class EventRun:
 
 def group_into_runs(cluster: Cluster, events: Iterable[StoredEvent], subject: str) -> list[EventRun]:
     """Group the `events` of the history of `subject` into runs, ordered by their first event."""
-    findings_at = cache(lambda position: attempt_in(cluster.event(position)))
-    changes, is_observed = ReadChangeDescriber(subject, cluster), cluster.state.observed is not None
+    findings_at = cache(lambda position: require_attempt_payload(cluster.event(position)))
+    changes, is_observed = ObservedChangeDescriber(subject, cluster), cluster.state.observed is not None
     runs: list[EventRun] = []
     in_batch: dict[Hashable, EventRun] = {}
     in_row: dict[Hashable, tuple[Hashable, EventRun]] = {}
@@ -377,7 +377,7 @@ def _pod_state_changes(payload: ev.Payload, stored: StoredEvent) -> list[PodChan
 
 
 def _source_and_result_keys(
-    payload: ev.Payload, found: ev.GroupAttempted | None, change: ReadChange | None
+    payload: ev.Payload, found: ev.GroupAttempted | None, change: ObservedChange | None
 ) -> tuple[Hashable, Hashable]:
     """Return two keys: the source that repeats such an event (or None), and what a run must share."""
     match payload:

@@ -10,8 +10,8 @@ from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, find_kind, not_found_error
 from ganger.domain.kube.wording import first_few
-from ganger.history.history import HistoryEntry, gap_entries, stored_events_of, to_history_entries
-from ganger.history.lives import ObjectLife, descendant_group_events, split_into_lives, subject_in_log
+from ganger.history.history import HistoryEntry, recording_gap_entries, stored_events_of, to_history_entries
+from ganger.history.lives import ObjectLife, descendant_group_events, log_subject_of_job, split_history_by_uid
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 
@@ -71,7 +71,7 @@ class Excerpt:
             )
         return [
             each
-            for each in split_into_lives(events, subject_in_log(self.ref))
+            for each in split_history_by_uid(events, log_subject_of_job(self.ref))
             if self.uid in (None, each.uid)
         ]
 
@@ -114,7 +114,7 @@ class Excerpt:
         if self.cluster.state.observed is None or not self.subjects:
             return []
         since, until = (None if edge is None else edge.at for edge in (self.since, self.until))
-        return list(gap_entries(self.cluster, self.subjects[0], since, until))
+        return list(recording_gap_entries(self.cluster, self.subjects[0], since, until))
 
     def history_entries(self) -> Iterator[HistoryEntry]:
         """Yield the events and gaps in words, oldest first."""

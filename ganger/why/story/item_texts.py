@@ -15,7 +15,7 @@ from ganger.domain.kube.times import SECOND, rfc3339, rfc3339_micro
 from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.log import events as ev
 from ganger.history.lives import ObjectLife
-from ganger.history.read_changes import LifecycleChange
+from ganger.history.read_object_changes import LifecycleChange
 from ganger.why.story.event_runs import EventRun
 from ganger.why.story.items import StoryItem
 from ganger.why.story.past_job import MAX_MOMENTS, PastJob, first_blocking_finding

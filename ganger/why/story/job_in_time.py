@@ -2,18 +2,18 @@
 
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.log.events import ObjectGone
-from ganger.history.node_users import SCHEDULED, attempts_among
-from ganger.history.timeline import GangTimeline, TimeWindow, window_of_wait
+from ganger.history.node_users import SCHEDULED, scheduling_attempts_in
+from ganger.history.timeline import GangTimeline, TimeWindow, chart_window_around_wait
 from ganger.why.story.excerpt import Excerpt
 
 
 def job_wait_chart_data(excerpt: Excerpt, possible: TimeWindow) -> GangTimeline:
     """Return a job's attempts until it last got nodes, was deleted, or the log ends. Raises NotFound."""
     log, events = excerpt.cluster.log, list(excerpt.require_existing().events())
-    attempts, created = list(attempts_among(events)), possible.clamp(events[0].at)
+    attempts, created = list(scheduling_attempts_in(events)), possible.clamp(events[0].at)
     (last,) = log.history(excerpt.subjects[0], limit=1, newest_first=True)
     if attempts and attempts[-1].outcome == SCHEDULED:
         end = parse_rfc3339(attempts[-1].time)
     else:
         end = last.at if last.type == ObjectGone.__name__ else log.head().at
-    return GangTimeline(created, attempts, window_of_wait(created, max(end, created), possible))
+    return GangTimeline(created, attempts, chart_window_around_wait(created, max(end, created), possible))

@@ -18,7 +18,7 @@ from ganger.domain.workloads.jobs.job_view import view_of
 from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.domain.workloads.jobs.owners import OwnerMetadata, guess_parents_by_name, normalize_kind
 from ganger.domain.workloads.jobs.registry import READERS
-from ganger.history.lives import subject_in_log
+from ganger.history.lives import log_subject_of_job
 from ganger.store.log import PAGE
 from ganger.worker.cluster import Cluster
 
@@ -36,14 +36,14 @@ class _OwnedObject(NamedTuple):
 
 def subjects_of_job(cluster: Cluster, job: Ref) -> list[str]:
     """Return `Kind/namespace/name` of each object that the job has ever had, the job itself first."""
-    subjects = dict.fromkeys([subject_in_log(job), *_current_subjects(cluster, job)])
+    subjects = dict.fromkeys([log_subject_of_job(job), *_current_subjects(cluster, job)])
     others = set(_objects_named_after(cluster, job))
     while owned := {each for each in others if not each.owners.isdisjoint(subjects)}:
         others -= owned
         subjects |= dict.fromkeys(
             sorted(name for each in owned for name in (each.subject, each.group) if name)
         )
-    has_own_events = next(cluster.log.history(subject_in_log(job), limit=1), None) is not None
+    has_own_events = next(cluster.log.history(log_subject_of_job(job), limit=1), None) is not None
     return list(subjects)[0 if has_own_events else 1 :]
 
 
@@ -69,7 +69,7 @@ def _current_subjects(cluster: Cluster, job: Ref) -> list[str]:
     with cluster.lock:
         cluster.refresh()
         view = view_of(cluster.state, cluster.manifests_at, job, OwnerLookup.for_cluster(cluster))
-        parts = [subject_in_log(part.ref) for part in view.parts]
+        parts = [log_subject_of_job(part.ref) for part in view.parts]
         return [*(group.subject for group in view.groups), *(pod.subject for pod in view.pods), *parts]
 
 
@@ -103,5 +103,7 @@ def _objects_named_after(cluster: Cluster, job: Ref) -> Iterator[_OwnedObject]:
 def _owner_subjects(metadata: Mapping[str, Any], job: Ref) -> frozenset[str]:
     """Return the owners' subjects, and `job` if labels or names lead to it past unread objects."""
     maker = OwnerMetadata.from_metadata(metadata)
-    named = [subject_in_log(job)] if job.name in maker.candidate_job_names(normalize_kind(job.kind)) else []
+    named = (
+        [log_subject_of_job(job)] if job.name in maker.candidate_job_names(normalize_kind(job.kind)) else []
+    )
     return frozenset((*named, *(f"{each.kind}/{job.namespace}/{each.name}" for each in maker.owners)))

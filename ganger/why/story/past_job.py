@@ -10,7 +10,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_scope import is_snapshot_without_history
-from ganger.history.group_titles import GroupTitles
+from ganger.history.group_origins import GroupOrigins
 from ganger.history.lives import ObjectLife
 from ganger.store.chain import StoredEvent
 from ganger.why.case.case import SCHEDULED_KINDS, Case
@@ -37,7 +37,7 @@ class PastJob:
             if cluster.is_observed and is_snapshot_without_history(cluster.state)
             else None
         )
-        self.titles, self.first_state = GroupTitles(cluster), cluster.log.position_before_start()
+        self.titles, self.first_state = GroupOrigins(cluster), cluster.log.position_before_start()
         self._state: State | None = None
         self._findings: dict[int, list[Finding]] = {}
         self._causes: dict[Hashable, Finding | None] = {}

@@ -19,7 +19,7 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.history.read_changes import LifecycleChange
+from ganger.history.read_object_changes import LifecycleChange
 from ganger.store.chain import StoredEvent
 from ganger.why.story.event_runs import ON_NODE, PAUSE_US, PENDING, EventRun
 

@@ -12,7 +12,7 @@ from ganger.domain.kube.kinds import find_kind
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import count_noun
 from ganger.history.lives import ObjectLife
-from ganger.history.read_changes import LifecycleChange
+from ganger.history.read_object_changes import LifecycleChange
 from ganger.why.case.case import SCHEDULED_KINDS
 from ganger.why.story.event_runs import ON_NODE, PENDING, SUCCEEDED, EventRun
 from ganger.why.story.excerpt import Excerpt

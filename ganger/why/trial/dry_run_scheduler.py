@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from ganger.advising.logged_advice import last_advice
 from ganger.advising.scheduler_verdicts import SchedulerRefusal
-from ganger.advising.second_scheduler import first_verdict_of_attempt
+from ganger.advising.shadow_scheduler import first_verdict_position
 from ganger.domain.describing.event_summaries import describe_fitting_pods
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import AGREES, INCOMPLETE, Event, NodeDeleted, PodAdded, PodAssumed
@@ -278,7 +278,7 @@ class DryRunScheduler:
                 yield cluster.state_at(stored.position - 1)
                 yield cluster.state_at(stored.position)
         if group is not None:
-            yield cluster.state_at(first_verdict_of_attempt(cluster, subject, refusal.position))
+            yield cluster.state_at(first_verdict_position(cluster, subject, refusal.position))
 
     def _without_later_nodes(self, state: State, refusal: SchedulerRefusal) -> State:
         """Return `state` without the nodes created after `refusal`: a list shows only a later moment."""

@@ -156,7 +156,7 @@ class Trial:
 
     def _run_until_goal(self, goal: StartGoal, budget: SearchBudget) -> tuple[str, ...] | None:
         from ganger.worker.controllers.manager import ControllerManager
-        from ganger.worker.cycle_worker import earliest
+        from ganger.worker.cycle_worker import earliest_time
         from ganger.worker.kubelet import Kubelet
 
         state, end = self._writable_state(), self.now + MAX_TRIAL_US
@@ -185,7 +185,7 @@ class Trial:
                 if not any(isinstance(each, PodBound | PodAssumed) for each in batch.payloads):
                     refused_at = state.position + len(batch.payloads), self.now
             else:
-                due = earliest(due, None if state.policy is None else next_timer_expiry(state, self.now))
+                due = earliest_time(due, None if state.policy is None else next_timer_expiry(state, self.now))
                 if due is None or due > end:
                     return None
                 self.now = max(self.now, due)

@@ -4,8 +4,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.advising.unread_kinds import describe_unread_kinds, unread_kinds
-from ganger.advising.unread_objects import unread_nodes
+from ganger.advising.unread_kinds import describe_unread_kinds, unread_kinds_needed_by
+from ganger.advising.unread_objects import find_unread_nodes
 from ganger.domain.kube.readable_amounts import format_amount_pair, gpus_first_key
 from ganger.domain.kube.resources import parse_amounts
 from ganger.domain.kube.taints import is_safe_to_tolerate
@@ -26,7 +26,7 @@ def unknown_room_reason(cluster: Cluster, state: State, group: Group, opinion: D
     """
     if opinion is not None and not opinion.refuses:
         return _unjudged_claims_reason(cluster, state, group, opinion)
-    if (unread := unread_nodes(cluster, state)) is not None:
+    if (unread := find_unread_nodes(cluster, state)) is not None:
         return unread.text
     if opinion is None:
         from ganger.why.trial.admitted_gangs import unplannable_group_reason
@@ -69,7 +69,7 @@ def _unjudged_claims_reason(cluster: Cluster, state: State, group: Group, opinio
     if volume := next(unjudged_volume_clauses(cluster, state, group), None):
         return f"{fits}, but {volume}"
     pods = [opinion.before.pods[place.pod] for place in opinion.decision.bindings]
-    unread = unread_kinds(opinion.before, pods)
+    unread = unread_kinds_needed_by(opinion.before, pods)
     return f"{fits}, but its claims may decide. {describe_unread_kinds(state, unread)}" if unread else ""
 
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 
 from msgspec import UNSET
 
-from ganger.advising.unread_objects import NO_PODS_MESSAGE, has_read_pods
+from ganger.advising.unread_objects import NO_PODS_MESSAGE, is_pod_list_trustworthy
 from ganger.domain.describing.figures import LogMoment, ObjectRef
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Audience, Ref, always_visible
@@ -70,7 +70,9 @@ def unstarted_jobs_overview(
     else:
         state, now = cluster.state_at(moment.position), moment.now
     recorded = recorded_namespaces(state)
-    has_pods = has_read_pods(cluster, state) and (recorded is None or namespace in (None, *recorded))
+    has_pods = is_pod_list_trustworthy(cluster, state) and (
+        recorded is None or namespace in (None, *recorded)
+    )
     limit = CheckTimeLimit(within_s)
     items = tuple(unstarted_jobs(cluster, state, now, namespace, sees, on_started, limit))
     return UnstartedJobs(

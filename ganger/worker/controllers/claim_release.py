@@ -44,7 +44,7 @@ class ClaimRelease(Controller):
     def initial_keys(self, state: State) -> Iterable[str]:
         for claim in state.devices.claims.values() if state.observed is not None else ():
             users = filter(None, (claim.owner, *map(_consumer_as_owner, claim.reserved_for)))
-            self._unread.update(user for user in users if _user_record(state, claim, user) is None)
+            self._unread.update(user for user in users if _find_consumer_record(state, claim, user) is None)
         return sorted(state.devices.claims)
 
     def keys_for_event(self, state: State, payload: ev.Payload) -> Iterator[str]:
@@ -70,7 +70,7 @@ class ClaimRelease(Controller):
             self._deferred[key] = since
             return
         if len(left) < len(claim.reserved_for) or (claim.deleting and not left):
-            batch.overwrite(
+            batch.replace_without_admission(
                 RESOURCE_CLAIM, key, _with_consumers(existing_manifest(batch, RESOURCE_CLAIM, key), left)
             )
         if (
@@ -84,8 +84,8 @@ class ClaimRelease(Controller):
         """Whether `user` may still need `claim`, which is looked at again when `user` changes."""
         if user.kind not in _CONSUMER_KINDS.values() or user in self._unread:
             return True
-        self._dependents.add(claim.key, user.kind, _user_key(claim, user))
-        record = _user_record(state, claim, user)
+        self._dependents.add(claim.key, user.kind, _consumer_key(claim, user))
+        record = _find_consumer_record(state, claim, user)
         return record is not None and not is_done_with_devices(record)
 
 
@@ -111,12 +111,12 @@ def _consumer_as_owner(consumer: ClaimConsumer) -> ClaimOwner:
     )
 
 
-def _user_key(claim: ResourceClaimFacts, user: ClaimOwner) -> str:
+def _consumer_key(claim: ResourceClaimFacts, user: ClaimOwner) -> str:
     return f"{claim.key.partition('/')[0]}/{user.name}"
 
 
-def _user_record(state: State, claim: ResourceClaimFacts, user: ClaimOwner) -> Pod | Group | None:
-    record = record_of(state, user.kind, _user_key(claim, user))
+def _find_consumer_record(state: State, claim: ResourceClaimFacts, user: ClaimOwner) -> Pod | Group | None:
+    record = record_of(state, user.kind, _consumer_key(claim, user))
     return record if isinstance(record, Pod | Group) and record.uid == user.uid else None
 
 

@@ -108,7 +108,7 @@ def _ensure_claim(batch: Batch, owner: Pod | Group, entry: ClaimEntry, template:
 def _claim_manifest(
     owner: Pod | Group, entry: ClaimEntry, template: Mapping[str, Any], *, name: str, uid: str
 ) -> dict[str, Any]:
-    kind, given = _kind_of(owner), template.get("metadata") or {}
+    kind, template_metadata = _owner_kind(owner), template.get("metadata") or {}
     reference = {"apiVersion": kind.api_version, "kind": kind.name, "name": owner.name, "uid": owner.uid}
     return {
         "apiVersion": RESOURCE_CLAIM.api_version,
@@ -116,23 +116,24 @@ def _claim_manifest(
         "metadata": {
             "name": name,
             "uid": uid,
-            "labels": given.get("labels"),
-            "annotations": {**(given.get("annotations") or {}), ENTRY_ANNOTATION: entry.name},
+            "labels": template_metadata.get("labels"),
+            "annotations": {**(template_metadata.get("annotations") or {}), ENTRY_ANNOTATION: entry.name},
             "ownerReferences": [{**reference, "controller": True}],
         },
         "spec": template.get("spec") or {},
     }
 
 
-def _write_claim_statuses(batch: Batch, owner: Pod | Group, made: Mapping[str, str | None]) -> None:
-    kind = _kind_of(owner)
+def _write_claim_statuses(batch: Batch, owner: Pod | Group, claim_names: Mapping[str, str | None]) -> None:
+    kind = _owner_kind(owner)
     stored = existing_manifest(batch, kind, owner.key)
     names = [
-        {"name": entry} | ({"resourceClaimName": claim} if claim else {}) for entry, claim in made.items()
+        {"name": entry} | ({"resourceClaimName": claim} if claim else {})
+        for entry, claim in claim_names.items()
     ]
     status = {**stored.get("status", {}), "resourceClaimStatuses": names}
-    batch.overwrite(kind, owner.key, {**stored, "status": status})
+    batch.replace_without_admission(kind, owner.key, {**stored, "status": status})
 
 
-def _kind_of(owner: Pod | Group) -> Kind:
+def _owner_kind(owner: Pod | Group) -> Kind:
     return POD if isinstance(owner, Pod) else POD_GROUP

@@ -34,7 +34,7 @@ class Controller(ABC):
     @staticmethod
     @abstractmethod
     def is_needed(state: State) -> bool:
-        """Whether it can have work in `state`. Called after each batch until it is, so it must be fast."""
+        """Return True if the controller can have work in `state`. Called after each batch, so be fast."""
 
     @abstractmethod
     def initial_keys(self, state: State) -> Iterable[str]:
@@ -62,7 +62,6 @@ class Dependents:
         self._objects.setdefault(key, set()).add((kind, other))
 
     def forget(self, key: str) -> None:
-        """Remove all dependencies of `key`."""
         for other in self._objects.pop(key, ()):
             self._keys[other].remove(key)
             if not self._keys[other]:

@@ -24,22 +24,22 @@ class Detacher(Controller):
 
     def initial_keys(self, state: State) -> Iterable[str]:
         for key in sorted(state.volumes.attachments):
-            self._note_users(state, key)
+            self._track_attachment_users(state, key)
         return ()
 
     def keys_for_event(self, state: State, payload: ev.Payload) -> Iterable[str]:
         return self._users.keys_affected_by(payload)
 
     def reconcile(self, state: State, batch: Batch, key: str) -> None:
-        if key in state.volumes.attachments and not self._note_users(state, key):
+        if key in state.volumes.attachments and not self._track_attachment_users(state, key):
             manifest = existing_manifest(batch, VOLUME_ATTACHMENT, key)
             metadata = {**manifest["metadata"], "finalizers": []}
-            batch.overwrite(VOLUME_ATTACHMENT, key, {**manifest, "metadata": metadata})
+            batch.replace_without_admission(VOLUME_ATTACHMENT, key, {**manifest, "metadata": metadata})
             if batch.get(VOLUME_ATTACHMENT.name, key) is not None:
                 batch.delete(VOLUME_ATTACHMENT, key)
 
-    def _note_users(self, state: State, key: str) -> bool:
-        """Remember the Pods which use the attachment; whether there are any."""
+    def _track_attachment_users(self, state: State, key: str) -> bool:
+        """Track the Pods that use the attachment, and return True if there are any."""
         attachment = state.volumes.attachments[key]
         volume = state.volumes.volumes.get(attachment.volume)
         anywhere = state.claims.cluster.users.get(volume.claim, ()) if volume and volume.claim else ()

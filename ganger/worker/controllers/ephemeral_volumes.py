@@ -17,7 +17,7 @@ from ganger.worker.controllers.controller import Controller, derived_uid, existi
 
 
 class EphemeralVolumeController(Controller):
-    """Its keys are those of the claims, `namespace/<pod>-<volume>`."""
+    """Creates and deletes the claims of ephemeral volumes. Its keys are `namespace/<pod>-<volume>`."""
 
     def __init__(self) -> None:
         self._claims_of: dict[str, list[str]] = {}

@@ -36,7 +36,7 @@ log = logging.getLogger("ganger.worker")
 
 
 class ControllerManager:
-    """Knows which controllers have work. Must see all events of a State."""
+    """Runs the simulated controllers that have work. It must see all events of a State."""
 
     def __init__(self, state: State, controllers: Sequence[type[Controller]] = CONTROLLERS) -> None:
         self._controllers = controllers
@@ -44,7 +44,6 @@ class ControllerManager:
         self.enqueue_for_events(state, ())
 
     def enqueue_for_events(self, state: State, events: Sequence[Event]) -> None:
-        """Enqueue the keys that may need work after `events`, which led to `state`."""
         for controller in self._controllers:
             if controller in self._started:
                 self._started[controller].enqueue_for_events(state, events)
@@ -53,7 +52,7 @@ class ControllerManager:
 
     @property
     def has_work(self) -> bool:
-        """Whether `reconcile_next` has something to look at.
+        """True if a controller has keys to reconcile. Controllers take no time, so that is due at once.
 
         Controllers take no time, so it is due at once.
         """

@@ -15,13 +15,13 @@ from ganger.domain.volumes.objects import VolumeObjects
 from ganger.worker.batch import Batch
 from ganger.worker.controllers.controller import Controller, existing_manifest
 from ganger.worker.controllers.provisioner import is_simulated_volume
-from ganger.worker.controllers.volume_claims import with_finalizer, with_phase
+from ganger.worker.controllers.volume_claims import with_finalizer_if_needed, with_phase
 
 PV_PROTECTION = "kubernetes.io/pv-protection"
 
 
 class PersistentVolumeController(Controller):
-    """Its keys are the names of volumes."""
+    """Sets the phase and the finalizer of PersistentVolumes, and reclaims them. Its keys are their names."""
 
     @staticmethod
     def is_needed(state: State) -> bool:
@@ -48,8 +48,10 @@ class PersistentVolumeController(Controller):
             _desired_phase(state.volumes, volume),
         )
         needed = phase == "Bound" or not volume.deleting
-        batch.overwrite(
-            PERSISTENT_VOLUME, key, with_finalizer(with_phase(stored, phase), PV_PROTECTION, needed=needed)
+        batch.replace_without_admission(
+            PERSISTENT_VOLUME,
+            key,
+            with_finalizer_if_needed(with_phase(stored, phase), PV_PROTECTION, needed=needed),
         )
         reclaimed = phase == "Released" and stored["spec"].get("persistentVolumeReclaimPolicy") == "Delete"
         # A volume from a dump stays: its claim may only be missing in the dump, or be applied later.

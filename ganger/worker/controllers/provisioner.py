@@ -28,7 +28,7 @@ _MAX_NAME_LENGTH = 253
 
 
 class Provisioner(Controller):
-    """Its keys are those of claims. It acts after the PV controller, so existing volumes are used first."""
+    """Creates volumes for claims, which are its keys. Existing volumes are bound before it acts."""
 
     def __init__(self) -> None:
         self._without_node: dict[str, dict[str, None]] = {}
@@ -75,7 +75,7 @@ class Provisioner(Controller):
         node = claim.selected_node
         if node is None:
             if not storage_class.waits_for_consumer:
-                _provision_volume(batch, claim, storage_class, _first_zone(storage_class))
+                _provision_volume(batch, claim, storage_class, _first_allowed_zone_label(storage_class))
         elif node in state.nodes:
             zone = state.nodes.facts(node).labels.get(ZONE)
             _provision_volume(batch, claim, storage_class, None if zone is None else (ZONE, zone))
@@ -97,7 +97,7 @@ def _needs_volume(objects: VolumeObjects, claim: VolumeClaimFacts) -> bool:
     return not (has_one or claim.volume or claim.bind_completed or claim.deleting)
 
 
-def _first_zone(storage_class: StorageClassFacts) -> tuple[str, str] | None:
+def _first_allowed_zone_label(storage_class: StorageClassFacts) -> tuple[str, str] | None:
     """The label of the first allowed zone. Drivers have keys of their own: `topology.gke.io/zone`."""
     allowed = (each for term in storage_class.allowed_topologies or () for each in term.labels)
     return next(
@@ -111,11 +111,11 @@ def _provision_volume(
     name = f"pvc-{claim.name}"
     if len(name) > _MAX_NAME_LENGTH or batch.get(PERSISTENT_VOLUME.name, name) is not None:
         name = f"pvc-{claim.uid}"
-    asked = existing_manifest(batch, PERSISTENT_VOLUME_CLAIM, claim.key)["spec"]
+    claim_spec = existing_manifest(batch, PERSISTENT_VOLUME_CLAIM, claim.key)["spec"]
     policy = existing_manifest(batch, STORAGE_CLASS, storage_class.name).get("reclaimPolicy")
     spec = {
         "accessModes": list(claim.request.access_modes),
-        "capacity": {"storage": asked.get("resources", {}).get("requests", {}).get("storage")},
+        "capacity": {"storage": claim_spec.get("resources", {}).get("requests", {}).get("storage")},
         # The name of a CSI driver has no slash, but that of a provisioner can: `rancher.io/local-path`.
         "csi": {"driver": storage_class.provisioner.replace("/", "."), "volumeHandle": name},
         "persistentVolumeReclaimPolicy": policy or "Delete",

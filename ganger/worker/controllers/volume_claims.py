@@ -34,7 +34,7 @@ PVC_PROTECTION = "kubernetes.io/pvc-protection"
 
 
 class VolumeClaimController(Controller):
-    """Its keys are those of PersistentVolumeClaims."""
+    """Binds PersistentVolumeClaims, which are its keys, to volumes, and protects those in use."""
 
     def __init__(self) -> None:
         self._searching: dict[str, None] = {}
@@ -89,14 +89,14 @@ class VolumeClaimController(Controller):
         if claim.deleting:
             self._deleting[key] = None
         needed = not claim.deleting or _is_claim_in_use(state, key)
-        manifest = with_finalizer(
+        manifest = with_finalizer_if_needed(
             existing_manifest(batch, PERSISTENT_VOLUME_CLAIM, key), PVC_PROTECTION, needed=needed
         )
         # In an observed cluster, a claim is not Lost because its volume was not read.
         is_unread = state.observed is not None and claim.is_bound and state.volumes.volume_of(claim) is None
         if needed and not is_unread:
             manifest = self._sync_claim(state.volumes, batch, claim, manifest)
-        batch.overwrite(PERSISTENT_VOLUME_CLAIM, key, manifest)
+        batch.replace_without_admission(PERSISTENT_VOLUME_CLAIM, key, manifest)
 
     def _sync_claim(
         self, objects: VolumeObjects, batch: Batch, claim: VolumeClaimFacts, manifest: Json
@@ -110,7 +110,7 @@ class VolumeClaimController(Controller):
             ).refers_to_claim(claim):
                 if not (candidate.claim_uid and candidate.phase == "Bound"):
                     bound = with_phase(with_claim_ref(volume, claim), "Bound")
-                    batch.overwrite(PERSISTENT_VOLUME, candidate.name, bound)
+                    batch.replace_without_admission(PERSISTENT_VOLUME, candidate.name, bound)
                 self._claim_of[candidate.name] = claim.key
                 return _bound_claim_manifest(volume, claim, manifest)
         if not objects.has_delayed_binding(claim):
@@ -169,7 +169,7 @@ def with_phase(manifest: Json, phase: str) -> dict[str, Any]:
     return {**manifest, "status": {**(manifest.get("status") or {}), "phase": phase}}
 
 
-def with_finalizer(manifest: Json, finalizer: str, *, needed: bool) -> dict[str, Any]:
+def with_finalizer_if_needed(manifest: Json, finalizer: str, *, needed: bool) -> dict[str, Any]:
     """`manifest` with `finalizer` if that is `needed`, else without it."""
     finalizers = manifest["metadata"].get("finalizers") or []
     if needed == (finalizer in finalizers):

@@ -13,7 +13,7 @@ from ganger.api.auth.policy_setup import access_policy_from_options
 from ganger.api.auth.reviews import ACCESS_REVIEWS, CACHE_TTL_US, TOKEN_REVIEWS, KubernetesAuthority, TtlCache
 from ganger.api.auth.server_options import ServerOptions
 from ganger.sources.api_server.errors import ClusterError
-from ganger.sources.api_server.opening import find_access
+from ganger.sources.api_server.opening import resolve_cluster_access
 from support.api_servers.scripted_api_server import Reply, ScriptedApiServer, http_reply, write_kubeconfig
 from support.running.api_world import CORE, GANGER_V1, NODES, PODS, SCHEDULING, Api
 from support.running.tokens import bearer, token_of
@@ -31,7 +31,7 @@ def kubernetes(api: Api, tmp_path: Path) -> Iterator[ScriptedApiServer]:
     with ScriptedApiServer().running() as server:
         server.answer(TOKEN_REVIEWS, _review_reply(authenticated=True, user={"username": "ada", **ADA}))
         server.answer(ACCESS_REVIEWS, _review_reply(allowed=True))
-        access = find_access(kubeconfig=write_kubeconfig(tmp_path, server.url))
+        access = resolve_cluster_access(kubeconfig=write_kubeconfig(tmp_path, server.url))
         with closing(KubernetesAuthority(access, "default", api.clock.now)) as reviews:
             api.app.state.policy = AccessPolicy(reviews)
             api.client.headers.update(bearer("ada"))

@@ -49,7 +49,7 @@ PODS = KindStats(objects=2, behind_s=3, watched=True, lists=4, expired=5, silent
 
 def _client(pods: KindStats | None = PODS, age_s: float = 0) -> TestClient:
     progress = RecorderProgress()
-    with progress.locked_figures() as figures:
+    with progress.locked_stats() as figures:
         figures.counted_at = 1000
         figures.events, figures.bytes_read, figures.not_understood = 7, 8, 9
         figures.agreements["differs"] = 10

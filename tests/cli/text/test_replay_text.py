@@ -1,6 +1,6 @@
 """What `ganger replay` says of decisions that come out otherwise, or should not have been committed."""
 
-from ganger.cli.text.replay import result_lines
+from ganger.cli.text.replay import replay_result_lines
 from ganger.domain.log.events import GroupAttempted
 from ganger.replay.decision_replayer import LoggedAttempt
 from ganger.replay.replay import BadSnapshot, ReplayResult, build_divergence
@@ -17,7 +17,7 @@ ATTEMPT = LoggedAttempt(
 def test_replay_names_the_event_that_a_stale_decision_conflicts_with() -> None:
     late = build_divergence(7, b'{"a":1}', None, ATTEMPT, overtaken=6)
     result = ReplayResult(same=False, events=6, attempts=1, head_hash="", divergence=late)
-    assert result_lines(result)[1:] == [
+    assert replay_result_lines(result)[1:] == [
         (
             "diverged at position 7, in the attempt at position 7 of PodGroup/team/train:"
             " it conflicts with the event at position 6"
@@ -46,4 +46,4 @@ def test_replay_prints_both_sides_of_a_divergence_and_bad_snapshots(golden: Gold
         snapshots=3,
         bad_snapshots=(bad,),
     )
-    golden("replay-diverged", "\n".join(result_lines(result)) + "\n")
+    golden("replay-diverged", "\n".join(replay_result_lines(result)) + "\n")

@@ -16,7 +16,7 @@ from rich.cells import cell_len
 
 from ganger.cli.console import PIPE, Screen, current_screen, print_note
 from ganger.cli.text.lines import TextLines, truncate_line, wrap_lines
-from ganger.cli.text.tables import add_listing, add_table
+from ganger.cli.text.tables import add_listing_table, add_table
 from support.objects.saved import saved_clusters
 from support.paths import REPO
 from support.suite.rounds import sample
@@ -181,6 +181,6 @@ CELLS = st.lists(
 def test_any_table_fits_the_width_without_losing_text(align, width, is_listing, data):
     rows = data.draw(st.lists(st.tuples(*[CELLS] * len(align)), min_size=1, max_size=3))
     page, headers = TextLines(Screen(width)), [f"H{at}" for at in range(len(align))]
-    (add_listing if is_listing else add_table)(page, headers, rows, align=align)
+    (add_listing_table if is_listing else add_table)(page, headers, rows, align=align)
     assert too_long(page.text().plain, width) == []
     assert not letters("".join(cell for row in (headers, *rows) for cell in row)) - letters(page.text().plain)

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from ganger.domain.describing.figures import Cause, CauseKind
-from ganger.history.wait import wait_in_state
+from ganger.history.wait import current_wait_and_competitors
 from ganger.testing.manifests import (
     Manifest,
     composite,
@@ -134,7 +134,7 @@ def test_cpu_users_count_as_blockers_only_on_nodes_with_enough_devices(
     others = (pod(f"on-{name}", cpu="4", node=name) for name in ("n1", "n2"))
     own = claim("x", request(count=count)), gpu_user("p", "x", cpu="1")
     state = MemoryCluster(*GPU_NODE, node("n2"), *others, *own).settle().state
-    wait = wait_in_state(state, state.pods["default/p"])
+    wait = current_wait_and_competitors(state, state.pods["default/p"])
     assert wait is not None
     assert [each.subject for each in wait.holders] == expected
 

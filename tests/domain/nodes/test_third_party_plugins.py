@@ -42,7 +42,7 @@ from support.comparing.placing import place_one_by_one
 from support.objects.build import VIRTUAL_START_US, Manifest, group, node, pod
 from support.objects.clusters import Cluster as Drawn
 from support.objects.clusters import clusters
-from support.objects.memory_clusters import Lines, MemoryCluster, lines_of, missed_retries
+from support.objects.memory_clusters import Lines, MemoryCluster, entities_with_missed_retry, lines_of
 from support.objects.strategies import actions, default_clusters
 from support.paths import REPO
 
@@ -173,7 +173,7 @@ def test_no_schedulable_entity_misses_its_retry_with_custom_plugins(
     for action in does:
         perform(action, memory_cluster)
         memory_cluster.settle()
-        assert missed_retries(memory_cluster.state, memory_cluster.now) == []
+        assert entities_with_missed_retry(memory_cluster.state, memory_cluster.now) == []
     assert replay(Lines(lines_of(memory_cluster))).divergence is None
 
 

@@ -17,7 +17,7 @@ from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import copy_state, encode_state
 from ganger.domain.state.state import State
 from support.objects.build import MemoryLog, event_for_manifest, group, node, pod
-from support.objects.memory_clusters import MemoryCluster, missed_retries
+from support.objects.memory_clusters import MemoryCluster, entities_with_missed_retry
 from support.objects.strategies import Action, actions, default_clusters, perform
 
 CHOSEN, OTHER = "n1", "n2"
@@ -215,5 +215,5 @@ def test_decision_committed_after_concurrent_events_breaks_no_invariant(
             return
     cluster.append(*decision.payloads)
     assert_sound(cluster.state, decision)
-    assert missed_retries(cluster.state, cluster.now) == []
+    assert entities_with_missed_retry(cluster.state, cluster.now) == []
     assert encode_state(fold(State(), cluster.events)) == encode_state(cluster.state)

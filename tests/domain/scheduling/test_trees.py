@@ -14,7 +14,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.scheduling.commit_check import is_still_valid
 from ganger.domain.scheduling.cycle import decide
 from support.objects.build import Manifest, MemoryLog, composite, event_for_manifest, group, node, pod
-from support.objects.memory_clusters import missed_retries
+from support.objects.memory_clusters import entities_with_missed_retry
 from support.objects.trees import (
     NO_VICTIMS,
     WRAP,
@@ -631,7 +631,7 @@ def test_usage_change_on_ineligible_node_changes_rack_choice_and_retries(
         story.add(pod("x", cpu=on_it, node="c"))
     else:
         story.append(ev.PodDeleted(key="default/x", uid="uid-of-x", node="c"))
-    assert missed_retries(story.state, story.now) == []
+    assert entities_with_missed_retry(story.state, story.now) == []
     assert said(story.decide(), "Pod/a-0", "Pod/b-0") == {"Pod/a-0": "bound", "Pod/b-0": "bound"}
 
 
@@ -657,7 +657,7 @@ def test_tree_with_rack_constraints_misses_no_retry_under_pod_churn(seed: int) -
         else:
             on[f"x{number}"] = f"n{random.randrange(4)}"
             story.add(pod(f"x{number}", cpu=str(random.choice((1, 2, 4))), node=on[f"x{number}"]))
-        assert missed_retries(story.state, story.now) == []
+        assert entities_with_missed_retry(story.state, story.now) == []
         story.wait(120).decide()
 
 

@@ -14,7 +14,7 @@ from ganger.domain.state.backoff import backoff_end_time, backoff_us
 from ganger.domain.state.queue import ChangeKind, Entity, Lane, LastOutcome, Queue
 from ganger.domain.state.snapshots.codec import copy_state
 from support.objects.build import MemoryLog, event_for_manifest, group, key_of, node, pod
-from support.objects.memory_clusters import MemoryCluster, missed_retries
+from support.objects.memory_clusters import MemoryCluster, entities_with_missed_retry
 from support.objects.strategies import default_clusters
 
 GANG = "PodGroup/default/g"
@@ -399,7 +399,7 @@ def test_each_event_requeues_only_the_pods_and_gangs_it_could_help(
 
 @given(default_clusters(min_size=12))
 def test_no_schedulable_entity_misses_its_retry_in_random_cluster(cluster: MemoryCluster) -> None:
-    assert missed_retries(cluster.state, cluster.now) == []
+    assert entities_with_missed_retry(cluster.state, cluster.now) == []
 
 
 # The indexes

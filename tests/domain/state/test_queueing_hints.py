@@ -22,7 +22,7 @@ from ganger.domain.nodes.plugins.registry import FILTER_NAMES
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from support.objects.build import Manifest, MemoryLog, event_for_manifest, group, node, pod
 from support.objects.clusters import NODES, PODS, with_name
-from support.objects.memory_clusters import missed_retries
+from support.objects.memory_clusters import entities_with_missed_retry
 
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 TAINT = [{"key": "k", "value": "v", "effect": "NoSchedule"}]
@@ -368,7 +368,7 @@ def test_unschedulable_pod_or_gang_is_requeued_only_by_helpful_events(
     assert not story.state.queue.is_woken(story.state.queue.entities[name])
     story.append(event)
     assert story.state.queue.is_woken(story.state.queue.entities[name]) is wakes
-    assert missed_retries(story.state, story.now) == []
+    assert entities_with_missed_retry(story.state, story.now) == []
 
 
 @pytest.mark.parametrize(("size", "woken"), [(2, False), (3, True)])
@@ -465,7 +465,7 @@ def test_unhelpful_events_trigger_no_new_scheduling_attempt(useless: list[str]) 
     story.wait(60).decide()
     attempts = [event for event in story.events if isinstance(event.payload, ev.GroupAttempted)]
     assert len(attempts) == 2
-    assert missed_retries(story.state, story.now) == []
+    assert entities_with_missed_retry(story.state, story.now) == []
     story.append(gone("gpu", "full")).wait(60).decide()
     assert story.state.pods["default/p"].node == "full"
 
@@ -602,5 +602,5 @@ def test_no_schedulable_entity_misses_its_retry_after_random_changes(seed: int) 
         if town.tries():
             town.story.wait(60).decide()
         state = town.story.state
-        assert missed_retries(state, town.story.now) == []
+        assert entities_with_missed_retry(state, town.story.now) == []
     assert encode_state(decode_state(encode_state(state))) == encode_state(state)

@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 
 from ganger.domain.errors import NotFound
-from ganger.history.lookup.made_by import find_made_by_workload
-from ganger.history.lookup.named_like import find_by_partial_name
+from ganger.history.lookup.made_by import find_gangs_and_pods_of_job
+from ganger.history.lookup.partial_names import find_by_partial_name
 from support.objects.build import group, node, pod
 from support.running.observed import added, observed, recorded
 
@@ -65,7 +65,7 @@ def test_workload_kind_and_name_resolve_to_its_pods_or_pod_group(
     tmp_path: Path, workload: str, name: str, found: list[str]
 ) -> None:
     with observed(tmp_path, added(*MADE)) as cluster:
-        made = find_made_by_workload(cluster, cluster.state, workload, name, "default")
+        made = find_gangs_and_pods_of_job(cluster, cluster.state, workload, name, "default")
     assert [f"{each.kind.name}/{each.key}" for each in made] == found
 
 
@@ -80,15 +80,15 @@ def test_unknown_workload_raises_not_found_and_suggests_similar_names(
     tmp_path: Path, name: str, told: str
 ) -> None:
     with observed(tmp_path, added(*MADE)) as cluster, pytest.raises(NotFound, match=told):
-        find_made_by_workload(cluster, cluster.state, "job", name, "default")
+        find_gangs_and_pods_of_job(cluster, cluster.state, "job", name, "default")
 
 
 def test_workload_is_found_in_other_namespace_unless_namespace_is_fixed(tmp_path: Path) -> None:
     with observed(tmp_path, added(*MADE)) as cluster:
-        (found,) = find_made_by_workload(cluster, cluster.state, "job", "far", "default")
+        (found,) = find_gangs_and_pods_of_job(cluster, cluster.state, "job", "far", "default")
         assert found.key == "research/far-a"
         with pytest.raises(NotFound, match=r"job/far; found in namespace research$"):
-            find_made_by_workload(cluster, cluster.state, "job", "far", "default", only=True)
+            find_gangs_and_pods_of_job(cluster, cluster.state, "job", "far", "default", only=True)
 
 
 def test_name_of_missing_pod_group_raises_with_hint_to_save_pod_groups(tmp_path: Path) -> None:
@@ -101,7 +101,7 @@ def test_name_of_missing_pod_group_raises_with_hint_to_save_pod_groups(tmp_path:
 
 def test_unbound_pod_of_a_workload_is_listed_before_bound_pods(tmp_path: Path) -> None:
     with observed(tmp_path, recorded("jobset/no-room-for-one")[:35]) as cluster:
-        first, *others = find_made_by_workload(cluster, cluster.state, "jobset", "train", "default")
+        first, *others = find_gangs_and_pods_of_job(cluster, cluster.state, "jobset", "train", "default")
         assert cluster.state.pods[first.key].node is None
         assert all(cluster.state.pods[each.key].node for each in others)
 

@@ -6,8 +6,8 @@ from ganger.cli.text.whatif import render_whatif
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.times import rfc3339
-from ganger.history.lookup.made_by import find_made_by_workload
-from ganger.history.lookup.named_like import find_by_partial_name
+from ganger.history.lookup.made_by import find_gangs_and_pods_of_job
+from ganger.history.lookup.partial_names import find_by_partial_name
 from ganger.history.times.moments import Moment
 from ganger.replay.exporting.retention import prune
 from ganger.store.engine import Store
@@ -48,7 +48,9 @@ def _look_up(record: Advising, text: str, *, only: bool = False, position: int |
     cluster, (kind, _, name) = record.cluster, text.rpartition("/")
     state = cluster.state_at(position or cluster.position)
     if kind:
-        return [each.key for each in find_made_by_workload(cluster, state, kind, name, "default", only=only)]
+        return [
+            each.key for each in find_gangs_and_pods_of_job(cluster, state, kind, name, "default", only=only)
+        ]
     return [each.key for each in find_by_partial_name(cluster, state, name, "default", only=only)]
 
 

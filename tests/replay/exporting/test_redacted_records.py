@@ -9,7 +9,7 @@ from ganger.domain.log.events import KindListed, PodUpdated
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.redaction.rebuilt_state import can_be_rebuilt
 from ganger.domain.state.snapshots.codec import encode_state
-from ganger.replay.exporting.log_window import batch_boundary_before, carried_positions
+from ganger.replay.exporting.log_window import batch_boundary_before, older_event_positions_needed
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.exporting.retention import prune
 from ganger.replay.replay import StoredLog, replay
@@ -24,7 +24,7 @@ from support.running.observed import FOREIGN, NATIVE, read_changes
 def _redacted_copy(cluster: Cluster, name: str, codes: dict[str, str], after: int = 0) -> Cluster:
     """The cluster `name`, imported from a redacted export. `codes` gets its pseudonyms."""
     file, store = BytesIO(), cluster.log.store
-    carried = carried_positions(cluster.log, cluster.state_at(after)) if after else ()
+    carried = older_event_positions_needed(cluster.log, cluster.state_at(after)) if after else ()
     codes |= redact_log(cluster.log, file, codes=codes, spool=BytesIO, after=after, carried=carried)[1]
     assert b"secret" not in file.getvalue()
     file.seek(0)
@@ -76,7 +76,7 @@ def test_state_cannot_be_rebuilt_if_any_carried_event_is_missing(sqlite_store: S
     record = Advising(sqlite_store, node("n1"), pod("a"))
     record.see(bound(pod("a"), "n1"))
     log, state = record.cluster.log, record.cluster.state
-    stored = log.events_at_positions(carried_positions(log, state))
+    stored = log.events_at_positions(older_event_positions_needed(log, state))
     events = [EVENT_READER.decode_event(each.type, each.line) for each in stored if each.type != "Advised"]
     assert can_be_rebuilt(state, events)
     for missing in events:

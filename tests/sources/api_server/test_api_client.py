@@ -50,7 +50,7 @@ def test_transient_failures_are_retried_with_the_expected_delay(
     with _client(server.url, waited.append) as client:
         client.get("/api")
         server.answer(PODS, *first, "list/pages-1")
-        assert len(client.get_as(PODS, dict[str, Any])["items"]) == 2
+        assert len(client.get_and_decode(PODS, dict[str, Any])["items"]) == 2
     assert waited == pauses
     assert len(server.asked(PODS)) == len(first) + 1
 
@@ -64,7 +64,7 @@ def test_client_gives_up_after_persistent_429_responses(server: ScriptedApiServe
 def test_a_compressed_answer_is_read(server: ScriptedApiServer) -> None:
     server.answer(PODS, "list/gzip")
     with _client(server.url) as client:
-        assert client.get_as(PODS, dict[str, Any])["kind"] == "PodList"
+        assert client.get_and_decode(PODS, dict[str, Any])["kind"] == "PodList"
     assert server.requests[0].headers["accept-encoding"] == "gzip"
 
 
@@ -105,7 +105,7 @@ def test_permanent_failure_raises_one_line_error_that_names_the_server(
 ) -> None:
     server.answer(PODS, reply)
     with _client(server.url) as client, pytest.raises(kind) as raised:
-        client.get_as(PODS, dict[str, Any])
+        client.get_and_decode(PODS, dict[str, Any])
     assert text in str(raised.value)
     assert str(raised.value).startswith(f"the API server {server.url} (context 'prod') ")
     assert "\n" not in str(raised.value)
@@ -135,7 +135,7 @@ def test_dry_run_always_sends_dry_run_all_and_parses_warning_headers(server: Scr
     with _client(server.url) as client:
         assert client.dry_run("POST", PODS, {}, {"dryRun": ""}).warnings == ('a "b", c', "d")
         client.dry_run("PATCH", PODS, {}, {})
-        client.post_review(PODS, b"{}", dict[str, Any])
+        client.post_auth_review(PODS, b"{}", dict[str, Any])
     assert [each.query for each in server.requests] == [{"dryRun": "All"}, {"dryRun": "All"}, {}]
 
 

@@ -10,7 +10,7 @@ import pytest
 import trustme
 
 from ganger.sources.api_server.errors import BadKubeconfig, ClusterError, CredentialsFailed
-from ganger.sources.api_server.opening import open_cluster
+from ganger.sources.api_server.opening import open_live_cluster_source
 from support.api_servers.scripted_api_server import (
     ScriptedApiServer,
     ca_entry,
@@ -66,7 +66,9 @@ def _sent_authorizations(
 ) -> list[str | None]:
     """The `Authorization` of each request when a cluster is read."""
     cluster = ca_entry() | cluster
-    with open_cluster(kubeconfig=write_kubeconfig(folder, server.url, cluster=cluster, user=user)) as source:
+    with open_live_cluster_source(
+        kubeconfig=write_kubeconfig(folder, server.url, cluster=cluster, user=user)
+    ) as source:
         list(source.moments)
     return [request.headers.get("authorization") for request in server.requests]
 
@@ -104,7 +106,7 @@ def test_rotated_token_file_is_reread_for_later_requests(server: ScriptedApiServ
     token = tmp_path / "token"
     token.write_text("old\n")
     file = write_kubeconfig(tmp_path, server.url, cluster=ca_entry(), user={"tokenFile": "token"})
-    with open_cluster(kubeconfig=file) as source:
+    with open_live_cluster_source(kubeconfig=file) as source:
         token.write_text("new\n")
         list(source.moments)
     assert server.requests[0].headers["authorization"] == "Bearer old"
@@ -230,7 +232,7 @@ def test_kubeconfig_ca_and_token_files_work_with_crlf_bom_and_utf16(
     bundle = f"# Főtanúsítvány\n{authority}Főtanúsítvány\n{trustme.CA().cert_pem.bytes().decode()}"
     for name, text in {file.name: file.read_text(), "ca.crt": bundle, "token": "abc\n"}.items():
         (tmp_path / name).write_text(text, encoding=encoding, newline="\r\n")
-    with open_cluster(kubeconfig=file):
+    with open_live_cluster_source(kubeconfig=file):
         assert server.requests[0].headers["authorization"] == "Bearer abc"
 
 

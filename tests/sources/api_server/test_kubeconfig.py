@@ -8,7 +8,7 @@ import yaml
 
 from ganger.sources.api_server.errors import BadKubeconfig, NoKubeconfig
 from ganger.sources.api_server.kubeconfig import kubeconfig_files, load_context
-from ganger.sources.api_server.opening import find_access, in_cluster_access
+from ganger.sources.api_server.opening import in_cluster_access, resolve_cluster_access
 
 
 def _write(path: Path, **content: Any) -> Path:
@@ -93,12 +93,12 @@ def test_invalid_kubeconfig_error_starts_with_its_path(tmp_path: Path, content: 
 
 def test_missing_explicit_kubeconfig_raises_bad_kubeconfig(tmp_path: Path) -> None:
     with pytest.raises(BadKubeconfig, match="there is no such kubeconfig"):
-        find_access(kubeconfig=tmp_path / "config")
+        resolve_cluster_access(kubeconfig=tmp_path / "config")
 
 
 def test_no_kubeconfig_found_raises_error_that_suggests_the_flag(tmp_path: Path) -> None:
     with pytest.raises(NoKubeconfig, match="--kubeconfig FILE"):
-        find_access(environment={"KUBECONFIG": str(tmp_path / "missing")})
+        resolve_cluster_access(environment={"KUBECONFIG": str(tmp_path / "missing")})
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ import yaml
 from ganger.domain.kube.messages import no_nodes_available_text
 from ganger.sources.api_server import lists
 from ganger.sources.api_server.errors import CredentialsFailed
-from ganger.sources.api_server.opening import open_cluster
+from ganger.sources.api_server.opening import open_live_cluster_source
 from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.store.engine import Store
 from ganger.worker.clocks import VirtualClock
@@ -64,7 +64,7 @@ def test_nodes_pods_and_groups_of_a_live_cluster_are_imported_into_log(
     server.post("/api/v1/namespaces/default/pods", pod("a", group=gang), pod("b", group=gang))
     clock = VirtualClock(0)
     cluster = Cluster.open(sqlite_store, "default", clock=clock)
-    with open_cluster(kubeconfig=kubeconfig) as source:
+    with open_live_cluster_source(kubeconfig=kubeconfig) as source:
         assert source.lacks == []
         assert write_sources_to_log(cluster, clock, [source]) == []
     assert sorted(cluster.state.nodes.names()) == ["n0", "n1", "n2", "n3", "n4"]
@@ -76,13 +76,13 @@ def test_nodes_pods_and_groups_of_a_live_cluster_are_imported_into_log(
 
 @needs_assets
 def test_a_real_cluster_is_known_by_its_uid(real: RealApiServer, tmp_path: Path) -> None:
-    with open_cluster(kubeconfig=_kubeconfig_with_token(real, tmp_path, "admin")) as source:
+    with open_live_cluster_source(kubeconfig=_kubeconfig_with_token(real, tmp_path, "admin")) as source:
         assert str(UUID(source.cluster)) == source.cluster
 
 
 @needs_assets
 def test_a_wrong_token_is_refused(real: RealApiServer, tmp_path: Path) -> None:
-    opened = open_cluster(kubeconfig=_kubeconfig_with_token(real, tmp_path, "other"))
+    opened = open_live_cluster_source(kubeconfig=_kubeconfig_with_token(real, tmp_path, "other"))
     with pytest.raises(CredentialsFailed, match="does not accept the credentials of user 'alice'"), opened:
         pass
 
@@ -98,7 +98,7 @@ def test_namespaced_role_reads_its_pods_and_reports_missing_cluster_rights(
     role = {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": "lister"}
     binding = {"metadata": {"name": "lister"}, "subjects": [reader], "roleRef": role}
     real.post(f"{roles}/rolebindings", binding)
-    with open_cluster(kubeconfig=_kubeconfig_with_token(real, tmp_path, "reader")) as source:
+    with open_live_cluster_source(kubeconfig=_kubeconfig_with_token(real, tmp_path, "reader")) as source:
         assert {moment.seen.kind for moment in source.moments} <= {"Pod"}
     lacks = "\n".join(source.lacks)
     assert 'nodes could not be read. Missing in a ClusterRole: `list` on `nodes` in API group ""' in lacks

@@ -14,7 +14,7 @@ import trustme
 
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import BadKubeconfig, ClusterError, CredentialsFailed
-from ganger.sources.api_server.opening import find_access, open_cluster
+from ganger.sources.api_server.opening import open_live_cluster_source, resolve_cluster_access
 from ganger.sources.api_server.tls import tls_context
 from support.api_servers.scripted_api_server import (
     ScriptedApiServer,
@@ -56,12 +56,14 @@ def _count_objects(
     folder: Path, server: ScriptedApiServer, user: dict[str, Any] | None = None, **cluster: Any
 ) -> int:
     entries = {name.replace("_", "-"): value for name, value in cluster.items()}
-    with open_cluster(kubeconfig=write_kubeconfig(folder, server.url, cluster=entries, user=user)) as source:
+    with open_live_cluster_source(
+        kubeconfig=write_kubeconfig(folder, server.url, cluster=entries, user=user)
+    ) as source:
         return len(list(source.moments))
 
 
 def test_tls_context_with_system_cas_is_cached(secured: ScriptedApiServer, tmp_path: Path) -> None:
-    cluster = find_access(None, write_kubeconfig(tmp_path, secured.url)).cluster
+    cluster = resolve_cluster_access(None, write_kubeconfig(tmp_path, secured.url)).cluster
 
     assert tls_context(cluster, None) is tls_context(cluster, None)
 
@@ -143,7 +145,7 @@ def test_https_url_of_a_plain_http_port_raises_a_tls_error(tmp_path: Path) -> No
     with socket.create_server(("127.0.0.1", 0)) as listener:
         answering = threading.Thread(target=_answer_in_plain_text, args=(listener,))
         answering.start()
-        opened = open_cluster(
+        opened = open_live_cluster_source(
             kubeconfig=write_kubeconfig(tmp_path, f"https://127.0.0.1:{listener.getsockname()[1]}")
         )
         with pytest.raises(ClusterError, match="cannot be asked by TLS"), opened:
@@ -163,6 +165,6 @@ def test_a_review_is_sent_again_if_the_server_has_closed_the_idle_connection(
 ) -> None:
     secured.answer("/review", http_reply(True)._replace(ends=True))
     trust = {"certificate-authority-data": _data(authority.cert_pem)}
-    access = find_access(kubeconfig=write_kubeconfig(tmp_path, secured.url, cluster=trust))
+    access = resolve_cluster_access(kubeconfig=write_kubeconfig(tmp_path, secured.url, cluster=trust))
     with closing(ApiClient(access)) as client:
-        assert all(client.post_review("/review", b"{}", bool) for _ in range(5))
+        assert all(client.post_auth_review("/review", b"{}", bool) for _ in range(5))

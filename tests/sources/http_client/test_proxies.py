@@ -6,7 +6,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from ganger.sources.api_server.errors import BadKubeconfig, Unreachable
-from ganger.sources.api_server.opening import open_cluster
+from ganger.sources.api_server.opening import open_live_cluster_source
 from ganger.sources.api_server.proxies import proxy_for
 from support.api_servers.mock_proxy import proxy
 from support.api_servers.scripted_api_server import ScriptedApiServer, ca_entry, write_kubeconfig
@@ -51,7 +51,9 @@ def test_a_cluster_is_read_through_a_proxy(
     server = request.getfixturevalue(which)
     with proxy(scheme, server.port, login="u:p/ő") as running:
         cluster = {"proxy-url": f"{scheme}://u:p%2F%C5%91@{running.address}", **ca_entry()}
-        with open_cluster(kubeconfig=write_kubeconfig(tmp_path, server.url, cluster=cluster)) as source:
+        with open_live_cluster_source(
+            kubeconfig=write_kubeconfig(tmp_path, server.url, cluster=cluster)
+        ) as source:
             assert len(list(source.moments)) == 8
     assert running.asked == [f"127.0.0.1:{server.port}"]
     if which == "tls_server":
@@ -72,7 +74,9 @@ def test_proxy_failure_error_names_the_proxy_and_masks_its_password(
 ) -> None:
     with proxy(scheme, tls_server.port) as running:
         cluster = {"proxy-url": f"{scheme}://u:wrong@{running.address}", **(ca_entry() if trusts else {})}
-        opened = open_cluster(kubeconfig=write_kubeconfig(tmp_path, tls_server.url, cluster=cluster))
+        opened = open_live_cluster_source(
+            kubeconfig=write_kubeconfig(tmp_path, tls_server.url, cluster=cluster)
+        )
         with (
             pytest.raises(Unreachable, match=rf"the proxy {scheme}://u:\*+@{running.address}: .*{reason}"),
             opened,
@@ -85,6 +89,8 @@ def test_untrusted_certificate_behind_proxy_is_attributed_to_the_server(
 ) -> None:
     with proxy("http", tls_server.port) as running:
         cluster = {"proxy-url": f"http://u:p@{running.address}"}
-        opened = open_cluster(kubeconfig=write_kubeconfig(tmp_path, tls_server.url, cluster=cluster))
+        opened = open_live_cluster_source(
+            kubeconfig=write_kubeconfig(tmp_path, tls_server.url, cluster=cluster)
+        )
         with pytest.raises(Unreachable, match=r"'prod'\) has a certificate of an authority"), opened:
             pass

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from ganger.domain.admission.pods import DEFAULT_GRACE_SECONDS
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.schedule.api_requests import ServerAnswer, no_answer
+from ganger.schedule.api_requests import ServerAnswer, no_response_placeholder
 from ganger.worker.clocks import VirtualClock
 from support.objects.build import VIRTUAL_START_US
 from support.running.record_writing import seen
@@ -109,7 +109,7 @@ class UnreliableApiServer:
     def deliver(self, index=0, *, is_lost=False):
         future, answer = self.answers.pop(index)
         if not future.done():
-            future.set_result(no_answer("lost") if is_lost else answer)
+            future.set_result(no_response_placeholder("lost") if is_lost else answer)
 
     def serve_all(self):
         while self.requests:

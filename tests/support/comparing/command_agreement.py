@@ -17,9 +17,9 @@ from ganger.domain.workloads.jobs.reader import is_active
 from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
 from ganger.domain.workloads.read_scope import SNAPSHOT_SOURCES
 from ganger.domain.workloads.reporters.kubelet import container_reports
-from ganger.history.lookup.jobs import all_jobs, job_of
+from ganger.history.lookup.jobs import all_jobs, top_level_job_of
 from ganger.history.timeline import MIN_POINTS, build_timeline
-from ganger.report.gpu_time_series import timeline_with_gpus
+from ganger.report.gpu_time_series import add_gpu_counts_to_timeline
 from ganger.report.job_index import JOB_CREATOR_KINDS
 from ganger.report.projection import build_projection
 from ganger.report.report import build_report
@@ -106,7 +106,9 @@ def _job_disagreements(job: Job) -> Iterator[str]:
 def _needs_no_report_row(case: Case) -> bool:
     """The Jobs of a CronJob have the rows, and so have jobs that share a gang. A service can be at zero."""
     job = case.job
-    shares_gang = not job.parts and any(job_of(case.cluster, case.state, pod) != case.ref for pod in job.pods)
+    shares_gang = not job.parts and any(
+        top_level_job_of(case.cluster, case.state, pod) != case.ref for pod in job.pods
+    )
     return case.ref.kind in JOB_CREATOR_KINDS or shares_gang or (job.wanted == 0 and not job.pods)
 
 
@@ -188,7 +190,7 @@ def _report_counts_more_pods(case: Case) -> bool:
 def _sum_disagreements(cluster: Cluster, jobs: list[Job]) -> Iterator[str]:
     metrics = metrics_of(cluster)
     last = (
-        timeline_with_gpus(cluster, build_timeline(cluster, points=MIN_POINTS), is_asked=True)
+        add_gpu_counts_to_timeline(cluster, build_timeline(cluster, points=MIN_POINTS), is_asked=True)
         .moments[-1]
         .gpus
     )

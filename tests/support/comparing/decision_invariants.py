@@ -8,7 +8,7 @@ from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
-from support.objects.memory_clusters import fresh_attempt
+from support.objects.memory_clusters import decide_ignoring_queue_state
 
 
 def check_minimums(state: State, groups: Iterable[str]) -> None:
@@ -61,7 +61,7 @@ def check_preemption_helps(state: State, attempt: ev.GroupAttempted, now: int) -
         return
     if not entity.is_pod and any(group.topology_key for group in gone.tree_of(entity).groups()):
         return
-    again = fresh_attempt(gone, entity.name, now).payloads
+    again = decide_ignoring_queue_state(gone, entity.name, now).payloads
     bound = {each.pod: each.node for each in again if isinstance(each, ev.PodBound)}
     assert bound, f"nobody of {entity.name} is bound, for whom {attempt.victims} went"
     if entity.is_pod or not gone.tree_of(entity).children:

@@ -2,8 +2,8 @@
 
 A recording is compared batch by batch: whatever its makers did at once, then everything that followed
 until nothing moved. What Kubernetes leaves to chance is not compared: nodes among equal ones, uids,
-times, the number of attempts. Texts are compared after `to_ganger_wording`, and those of trees and of groups
-with a constraint after `strip_tree_wording` on both sides.
+times, the number of attempts. Texts are compared after `reword_kube_scheduler_message`, and those of trees
+and of groups with a constraint after `strip_composite_group_wording` on both sides.
 """
 
 import re
@@ -20,7 +20,7 @@ from ganger.domain.log.events import Event, PodEvicted
 from ganger.domain.state.queue import INCOMPLETE_REPORT_US
 from ganger.domain.state.state import State
 from ganger.history.kube_events import as_core_v1_event, recent_events
-from ganger.simulate.scenarios import normalize_message, strip_tree_wording
+from ganger.simulate.scenarios import normalize_message, strip_composite_group_wording
 from ganger.store.engine import Store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -200,7 +200,7 @@ def _loosen_condition(said: ComparedCondition | None, *, plain: bool) -> Compare
     return (
         said
         if said is None or plain
-        else ComparedCondition(said.status, said.reason, strip_tree_wording(said.message))
+        else ComparedCondition(said.status, said.reason, strip_composite_group_wording(said.message))
     )
 
 

@@ -8,7 +8,7 @@ from ganger.domain.state.gpu.stuck_pods import next_stuck_time
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.stored_manifests import RUN_SECONDS, SYSTEM_ANNOTATION
 from ganger.testing.manifests import configuration, group, node, pod, priority_class
-from ganger.testing.memory_cluster import MemoryCluster, missed_retries
+from ganger.testing.memory_cluster import MemoryCluster, entities_with_missed_retry
 from ganger.testing.policy import assert_policy_holds
 
 HIGH = {"priorityClassName": "high"}
@@ -56,7 +56,7 @@ class GpuCluster(MemoryCluster):
                 break
             self.now = max(self.now, due)
         self.now = end
-        assert missed_retries(self.state, self.now) == []
+        assert entities_with_missed_retry(self.state, self.now) == []
         restored = decode_state(encode_state(self.state))
         assert active_reservations(restored, self.now) == active_reservations(self.state, self.now)
         assert_policy_holds(self.events)

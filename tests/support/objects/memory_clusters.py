@@ -5,10 +5,17 @@ from collections.abc import Iterable
 from ganger.domain.describing.kube_events import KubeEvent
 from ganger.testing.lines import Lines, lines_of
 from ganger.testing.memory_cluster import MemoryCluster as MemoryCluster
-from ganger.testing.memory_cluster import fresh_attempt
-from ganger.testing.memory_cluster import missed_retries as missed_retries
+from ganger.testing.memory_cluster import decide_ignoring_queue_state
+from ganger.testing.memory_cluster import entities_with_missed_retry as entities_with_missed_retry
 
-__all__ = ["Lines", "MemoryCluster", "event_counts", "fresh_attempt", "lines_of", "missed_retries"]
+__all__ = [
+    "Lines",
+    "MemoryCluster",
+    "decide_ignoring_queue_state",
+    "entities_with_missed_retry",
+    "event_counts",
+    "lines_of",
+]
 
 
 def event_counts(events: Iterable[KubeEvent]) -> dict[tuple[str, str, str], int]:

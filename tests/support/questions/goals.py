@@ -9,7 +9,7 @@ from ganger.cli.policies import default_policy_config
 from ganger.plan.load import drop_jobs_fitting_no_node, load_of_trace
 from ganger.plan.node_pool import nodes_for_run, pool_of_nodes_like
 from ganger.plan.plan import CapacityPlanner, UnchangedCluster
-from ganger.plan.run import run_load
+from ganger.plan.run import simulate_load
 from ganger.simulate.traces import read_trace
 
 POLICIES = {"gpu": default_policy_config("gpu")}
@@ -44,7 +44,7 @@ def load_of(jobs):
 def answer(load, goal, like="h100"):
     with ThreadPoolExecutor(1) as executor:
         planner = CapacityPlanner(load, pool_of_nodes_like(load, like), POLICIES, executor, goal=goal)
-        planner.search_node_counts(
+        planner.search_node_counts_for_goal(
             [("gpu", None)], UnchangedCluster(load, POLICIES["gpu"]) if load.is_recorded else None
         )
     return planner.build_plan().enough[0]
@@ -52,4 +52,4 @@ def answer(load, goal, like="h100"):
 
 def run_with(load, count):
     nodes = nodes_for_run(load, pool_of_nodes_like(load, "h100"), count)
-    return run_load(load, nodes, POLICIES["gpu"], policy="gpu", count=count, by="namespace")
+    return simulate_load(load, nodes, POLICIES["gpu"], policy="gpu", count=count, by="namespace")

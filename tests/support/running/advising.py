@@ -45,7 +45,7 @@ class Advising:
             for each in changes
         )
         self.writer.write([each for each in seen if is_needed_kind(each.api_group, each.kind)], {})
-        advice = self.adviser.advice()
+        advice = self.adviser.compute_new_advice()
         self.writer.write((), {}, advice)
         return advice
 

@@ -14,7 +14,7 @@ from ganger.schedule.disruptions import awaits_eviction
 from ganger.schedule.evictor import Evictor
 from ganger.schedule.reconcile import BatchReconciler
 from ganger.worker.cluster import Cluster
-from ganger.worker.cycle_worker import earliest
+from ganger.worker.cycle_worker import earliest_time
 from support.api_servers.unreliable_api_server import UnreliableApiServer, key_of
 from support.running.record_writing import listed_pod
 
@@ -111,7 +111,7 @@ class BindingWorld:
                 version_of=lambda kind, key: self._versions.get((kind, key), ""),
                 requests=self.server,
             )
-            if facts := actuator.turn(turn_context):
+            if facts := actuator.reconcile_once(turn_context):
                 self.commit(facts)
 
     def commit(self, facts):
@@ -148,7 +148,7 @@ class BindingWorld:
 
     def next_due(self):
         """When the scheduler next decides without a change in the cluster; None: never."""
-        return earliest(next_decision_time(self.state, self.clock.now()), next_stuck_time(self.state))
+        return earliest_time(next_decision_time(self.state, self.clock.now()), next_stuck_time(self.state))
 
     def has_open_work(self):
         """Whether a binding or an eviction is not finished, so that an actuator may repeat a request."""

@@ -9,7 +9,7 @@ from ganger.record.handover import SchedulerRole
 from ganger.record.recorder import Recorder
 from ganger.schedule.scheduler import Replica
 from ganger.sources.api_server.client import ApiClient
-from ganger.sources.api_server.opening import find_access
+from ganger.sources.api_server.opening import resolve_cluster_access
 from ganger.store.engine import open_store
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
@@ -62,7 +62,7 @@ class World:
     def running(self, location, *, schedules=True, config=None):
         with (
             closing(open_store(str(location), create=True)) as store,
-            closing(ApiClient(find_access(None, self.kubeconfig))) as client,
+            closing(ApiClient(resolve_cluster_access(None, self.kubeconfig))) as client,
             ThreadPoolExecutor(1) as threads,
         ):
             process = Process(Cluster.open(store, "default", clock=SystemClock()))

@@ -125,7 +125,7 @@ def test_finding_and_event_name_the_deployment_that_capacity_is_reserved_for(ask
     cluster.submit(job("other", 8), replica("new", gates=["a.b/c"])).end("old")
     said = "the next Pod of Deployment web, until 2026-01-01T00:02:00Z"
     assert f"capacity on n0 is reserved for {said}" in texts(ask(cluster, "Pod/other"))["heldForAnother"]
-    ((about, what, note),) = NewReservations().new_events(cluster.state, cluster.now)
+    ((about, what, note),) = NewReservations().events_for_new_reservations(cluster.state, cluster.now)
     assert (about.name, what.reason, note) == ("new", "RoomKept", f"Reserving capacity on 1 node for {said}.")
 
 

@@ -6,7 +6,7 @@ import weakref
 import msgspec
 import pytest
 
-from ganger.cli.text.overview import render_overview
+from ganger.cli.text.overview import render_unstarted_jobs
 from ganger.domain.gpus.cards import CARD
 from ganger.domain.state.state import State
 from ganger.why.case.job_gpus import gpu_counter_for
@@ -32,7 +32,7 @@ def test_json_has_rounded_and_exact_gpus_and_text_only_exact(tmp_path):
         jobs = unstarted_jobs_overview(cluster, None, None)
     (job,) = msgspec.to_builtins(jobs)["items"]
     assert (job["gpus"], job["exactGpus"]) == (1, 0.142857)
-    assert " 0.14 " in render_overview(jobs).plain
+    assert " 0.14 " in render_unstarted_jobs(jobs).plain
 
 
 def test_overview_names_resource_whose_gpu_share_is_unknown(tmp_path):
@@ -41,7 +41,7 @@ def test_overview_names_resource_whose_gpu_share_is_unknown(tmp_path):
     ) as cluster:
         jobs = unstarted_jobs_overview(cluster, None, None)
     assert jobs.items[0].unknown_shares == ("gpu-memory",)
-    assert "what share of a card is behind gpu-memory" in render_overview(jobs).plain
+    assert "what share of a card is behind gpu-memory" in render_unstarted_jobs(jobs).plain
 
 
 def test_remedy_reports_fractional_gpus_of_pod_it_stops():

@@ -6,7 +6,7 @@ from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.advising.unread_objects import has_read_pods
+from ganger.advising.unread_objects import is_pod_list_trustworthy
 from ganger.domain.findings.commands import kubectl, kubectl_on_object
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Private, Ref
@@ -220,7 +220,7 @@ def _build_diagnosis(ref: Ref, state: str, step: str, command: str) -> _Diagnosi
 
 
 def _were_all_pods_read(case: Case) -> bool:
-    return _were_all_namespaces_read(case.state) and has_read_pods(case.cluster, case.state)
+    return _were_all_namespaces_read(case.state) and is_pod_list_trustworthy(case.cluster, case.state)
 
 
 @once_per_state

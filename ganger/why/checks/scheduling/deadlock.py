@@ -20,7 +20,7 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.jobs.reader import is_active
-from ganger.history.lookup.jobs import job_of
+from ganger.history.lookup.jobs import top_level_job_of
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.deadlocks import SERVICE_KINDS, deadlock_finding, is_idle_until_all_pods_run
@@ -120,7 +120,7 @@ def _is_half_started(job: JobView) -> bool:
 def _half_started_jobs(state: State, case: Case) -> list[JobView]:
     first = (next(iter(state.pending_pods_of(entity)), None) for entity in state.queue.entities.values())
     real = (pod for pod in first if pod and pod.manifest not in (case.made or ()))
-    refs = {job_of(case.cluster, state, pod) for pod in real}
+    refs = {top_level_job_of(case.cluster, state, pod) for pod in real}
     views = (replace(case, ref=ref).job for ref in sorted(refs) if ref.kind not in ("Pod", *SERVICE_KINDS))
     return list(filter(_is_half_started, views))
 

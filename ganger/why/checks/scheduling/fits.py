@@ -2,10 +2,14 @@
 
 from collections.abc import Iterator
 
-from ganger.advising.not_judged import UNREAD_NODES, may_decide_clause, unjudged_factors
-from ganger.advising.unjudged_reasons import are_fixed_phrases, kind_of_reason, unread_kinds_for_reason
-from ganger.advising.unread_kinds import describe_unread_kinds, unread_kinds
-from ganger.advising.unread_objects import unread_nodes
+from ganger.advising.not_judged import UNREAD_NODES, unmodelled_factors, unmodelled_factors_clause
+from ganger.advising.unmodelled_reasons import (
+    are_known_scheduler_phrases,
+    classify_reason,
+    unread_kinds_for_reason,
+)
+from ganger.advising.unread_kinds import describe_unread_kinds, unread_kinds_needed_by
+from ganger.advising.unread_objects import find_unread_nodes
 from ganger.domain.describing.figures import FITS_NOW, CauseKind
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Stage
@@ -140,7 +144,7 @@ def _reason_to_doubt_fit(unit: SchedulingUnit, room: str) -> UnknownReason | Non
     if not state.is_observe_only:
         return None
     names = tuple(
-        unjudged_factors(
+        unmodelled_factors(
             unit.cluster,
             state,
             pods,
@@ -149,7 +153,7 @@ def _reason_to_doubt_fit(unit: SchedulingUnit, room: str) -> UnknownReason | Non
             copy=unit.trial,
         )
     )
-    unread = [*unread_kinds(state, pods), *unread_kinds_for_reason(state, ", ".join(reasons))]
+    unread = [*unread_kinds_needed_by(state, pods), *unread_kinds_for_reason(state, ", ".join(reasons))]
     fits, to_read = (
         f"{room} by the rules that ganger models",
         f". {describe_unread_kinds(state, unread)}" if unread else "",
@@ -157,22 +161,26 @@ def _reason_to_doubt_fit(unit: SchedulingUnit, room: str) -> UnknownReason | Non
     if fields := unit.dry_run.unmodelled_fields_reason:
         return UnknownReason(f"{fits}, but {fields.text}{to_read}", (*fields.names, *names))
     if reasons:
-        names = tuple(dict.fromkeys((kind_of_reason(reasons[0]).value, *names)))
-        says = f"says: {', '.join(reasons)}" if are_fixed_phrases(reasons) else "gives a reason of its own"
+        names = tuple(dict.fromkeys((classify_reason(reasons[0]).value, *names)))
+        says = (
+            f"says: {', '.join(reasons)}"
+            if are_known_scheduler_phrases(reasons)
+            else "gives a reason of its own"
+        )
         return UnknownReason(f"{fits}, but its scheduler {says}{to_read}", names)
-    return UnknownReason(f"{fits}, but {may_decide_clause(names)}{to_read}", names) if names else None
+    return UnknownReason(f"{fits}, but {unmodelled_factors_clause(names)}{to_read}", names) if names else None
 
 
 def _reason_to_doubt_refusal(unit: SchedulingUnit) -> UnknownReason | None:
     if not unit.state.is_observe_only:
         return None
-    if (nodes := unread_nodes(unit.cluster, unit.state)) is not None:
+    if (nodes := find_unread_nodes(unit.cluster, unit.state)) is not None:
         return UnknownReason(nodes.text, (UNREAD_NODES,))
     if unlisted := unit.reported.resources_left_to_extender:
         text = f"an extender of {unit.scheduler} seems to manage {first_few(unlisted)}, which no node lists"
         return UnknownReason(f"{text}; ganger cannot see what is free of that", (CauseKind.PLUGIN.value,))
     if not unit.dry_run.agrees_with_scheduler and CauseKind.PLUGIN in map(
-        kind_of_reason, unit.reported.unjudged_reasons
+        classify_reason, unit.reported.unjudged_reasons
     ):
         text = "its scheduler names a plugin or an extender that ganger does not model"
         return UnknownReason(text, (CauseKind.PLUGIN.value,))

@@ -5,9 +5,9 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from ganger.advising.not_judged import UNREAD_NODES, UNREAD_PODS, may_decide_clause
-from ganger.advising.unread_kinds import describe_unread_kinds, unread_kinds
-from ganger.advising.unread_objects import unread_nodes
+from ganger.advising.not_judged import UNREAD_NODES, UNREAD_PODS, unmodelled_factors_clause
+from ganger.advising.unread_kinds import describe_unread_kinds, unread_kinds_needed_by
+from ganger.advising.unread_objects import find_unread_nodes
 from ganger.domain.describing.figures import FITS_NOW
 from ganger.domain.describing.next_try import describe_min_count_shortfall
 from ganger.domain.findings.codes import Code
@@ -50,7 +50,7 @@ class WouldFitLaterCheck(Check):
     def run(self, case: Case) -> Iterator[Finding]:
         for found in self._findings_from_read_pods(case):
             if found.status is Effect.CLEARED and lacks_other_namespaces(case.state, for_certain=True):
-                yield _cannot_tell_finding(may_decide_clause([UNREAD_PODS]), (UNREAD_PODS,))
+                yield _cannot_tell_finding(unmodelled_factors_clause([UNREAD_PODS]), (UNREAD_PODS,))
             else:
                 yield found
 
@@ -91,7 +91,7 @@ def _planned_pods_fit_findings(case: Case, status: Effect) -> Iterator[Finding]:
         return
     before, decision = plan.trial.state, plan.trial.decide(plan.entity)
     if decision.attempt.outcome == "scheduled":
-        opinion, unread = DryRunDecision(before, before, decision), unread_kinds(before, plan.pods)
+        opinion, unread = DryRunDecision(before, before, decision), unread_kinds_needed_by(before, plan.pods)
         doubts = [
             *plan.left_out,
             *([f"its claims may decide. {describe_unread_kinds(before, unread)}"] if unread else ()),
@@ -110,7 +110,9 @@ def _planned_pods_fit_findings(case: Case, status: Effect) -> Iterator[Finding]:
             yield _build_room_finding(
                 Effect.CLEARED, _describe_how_many_pods_fit(opinion), (opinion.fitting_pods_text,)
             )
-    elif case.state.observed is not None and (nodes := unread_nodes(case.cluster, case.state)) is not None:
+    elif (
+        case.state.observed is not None and (nodes := find_unread_nodes(case.cluster, case.state)) is not None
+    ):
         yield _cannot_tell_finding(nodes.text, (UNREAD_NODES,))
     elif victims := decision.attempt.victims:
         yield _room_by_preemption_finding(len(victims), "", Effect.CLEARED)

@@ -4,7 +4,7 @@ import pytest
 
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.snapshots.codec import copy_state
-from ganger.history.lookup.jobs import all_jobs, job_of
+from ganger.history.lookup.jobs import all_jobs, top_level_job_of
 from ganger.why.case.case import Case
 from support.objects.job_objects import (
     NODE,
@@ -185,5 +185,5 @@ def test_the_owners_of_a_manifest_are_read_once(monkeypatch):
         refs = all_jobs(case.cluster, case.state, None)
         views = [Case(case.cluster, copy_state(case.state), case.now, ref).job for ref in refs]
         assert [len(view.pods) for view in views] == [1, 1, 1]
-        assert job_of(case.cluster, case.state, views[1].pods[0]) == Ref("Job", "team", "job-1")
+        assert top_level_job_of(case.cluster, case.state, views[1].pods[0]) == Ref("Job", "team", "job-1")
         assert len(read) == len(pods)

@@ -20,11 +20,11 @@ from ganger.history.lookup.find import (
     MAX_CANDIDATES,
     FoundObject,
     ambiguous_name_error,
+    ancestor_group_subjects,
     format_job_list,
     format_object_list,
-    groups_above,
 )
-from ganger.history.lookup.made_by import deleted_gangs, root_entities_of
+from ganger.history.lookup.made_by import deleted_gangs_and_lone_pods, root_groups_or_pods_of
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of, visible_records_of
 
@@ -50,14 +50,14 @@ def find_by_partial_name(
     places = (namespace,) if only else (namespace, None)
     deleted_in = cache(lambda place: list(find_deleted_by_name(cluster, state, text, place)))
     for place in places:
-        like = _with_text_in_name(near if place else candidates, text)
+        like = _filter_by_name_substring(near if place else candidates, text)
         if not _has_exact_name(cluster, state, like, text) and (
-            gone := _deleted_named(deleted_in(place), text)
+            gone := _deleted_objects_named(deleted_in(place), text)
         ):
             return gone
         if like:
             break
-    if found := _match_candidates(cluster, state, near if only else candidates, text, namespace):
+    if found := _select_unambiguous_matches(cluster, state, near if only else candidates, text, namespace):
         return found
     for place in places:
         if found := _single_deleted_match(deleted_in(place), text):
@@ -75,7 +75,7 @@ def _did_you_mean_hint(cluster: Cluster, state: State, text: str) -> str:
     )
     tops = (node for each in ownerships for node in each.jobs.values() if node.parent is None)
     jobs, objects = [node.ref for node in tops if node.read is not None], list(_searchable_objects(state))
-    for label, choose in (("elsewhere", _with_text_in_name), ("similar", _with_similar_name)):
+    for label, choose in (("elsewhere", _filter_by_name_substring), ("similar", _filter_by_similar_name)):
         if found_jobs := choose(jobs, text):
             return f"; {label}: {format_job_list(found_jobs)}"
         if found := choose(objects, text):
@@ -83,18 +83,18 @@ def _did_you_mean_hint(cluster: Cluster, state: State, text: str) -> str:
     return ""
 
 
-def similar_objects(state: State, text: str, sees: Callable[[str], bool]) -> list[FoundObject]:
+def objects_with_similar_name(state: State, text: str, sees: Callable[[str], bool]) -> list[FoundObject]:
     """Some objects which `text` may mean if it has a typing error, among the subjects that one `sees`."""
     candidates = [each for each in _searchable_objects(state) if sees(each.subject)]
-    return _drop_group_members(state, _with_similar_name(candidates, text))[:MAX_CANDIDATES]
+    return _drop_group_members(state, _filter_by_similar_name(candidates, text))[:MAX_CANDIDATES]
 
 
-def _with_text_in_name(candidates: Sequence[_Named], text: str) -> list[_Named]:
+def _filter_by_name_substring(candidates: Sequence[_Named], text: str) -> list[_Named]:
     return [each for each in candidates if text in each.key.rpartition("/")[2]]
 
 
-def _with_similar_name(candidates: Sequence[_Named], text: str) -> list[_Named]:
-    """The objects with a name, or with a word in it, that is nearly `text`."""
+def _filter_by_similar_name(candidates: Sequence[_Named], text: str) -> list[_Named]:
+    """Return the candidates whose name, or a word in it, is nearly `text`."""
     words = {each: _name_variants(each) for each in candidates}
     cutoff = _SIMILARITY_CUTOFF if len(text) > 3 else _SHORT_NAME_CUTOFF
     near = set(get_close_matches(text, sorted(set().union(*words.values())), cutoff=cutoff))
@@ -107,49 +107,49 @@ def _name_variants(found: FoundObject | Ref) -> set[str]:
     return {name, name.rpartition("-")[0], *(word for word in name.split("-") if word.isalpha())}
 
 
-def _match_candidates(
+def _select_unambiguous_matches(
     cluster: Cluster, state: State, candidates: Sequence[FoundObject], text: str, namespace: str
 ) -> list[FoundObject]:
     """Return the `candidates` that `text` names; nothing if none has it in its name."""
     for matches in (
         [each for each in candidates if each.key.rpartition("/")[2] == text],
-        _with_text_in_name(candidates, text),
+        _filter_by_name_substring(candidates, text),
     ):
         scheduled = [each for each in matches if each.kind is not NODE]
         near = [each for each in scheduled if each.key.startswith(f"{namespace}/")]
         for some in (near, scheduled, matches):
-            found = _drop_group_members(state, some)
-            if len(found) == 1:
-                return found
-            if found and (made := _gangs_of_common_workload(cluster, state, found, text)):
+            outermost = _drop_group_members(state, some)
+            if len(outermost) == 1:
+                return outermost
+            if outermost and (made := _pods_if_all_of_named_job(cluster, state, outermost, text)):
                 return made
-            if found and (group := _missing_group(state, found)):
-                if _has_wrong_minimum(state, state.pods[found[0].key]):
-                    return found[:1]
-                members = count_noun(len(found), "Pod")
+            if outermost and (group := _find_missing_pod_group(state, outermost)):
+                if _has_unreadable_min_count(state, state.pods[outermost[0].key]):
+                    return outermost[:1]
+                members = count_noun(len(outermost), "Pod")
                 told = f"{text!r} is {members} of PodGroup {group}, which does not exist or was not read"
                 raise NotFound(f"{told}: save the PodGroups, too", name=text)
-            if found:
-                raise ambiguous_name_error(text, found)
+            if outermost:
+                raise ambiguous_name_error(text, outermost)
     return []
 
 
-def _has_exact_name(cluster: Cluster, state: State, found: Sequence[FoundObject], name: str) -> bool:
-    """Whether one of `found`, or its workload, has exactly this name."""
-    if any(each.key.rpartition("/")[2] == name for each in found):
+def _has_exact_name(cluster: Cluster, state: State, matches: Sequence[FoundObject], name: str) -> bool:
+    """Whether one of `matches`, or its workload, has exactly this name."""
+    if any(each.key.rpartition("/")[2] == name for each in matches):
         return True
-    records = (record_of(state, each.kind.name, each.key) for each in found)
+    records = (record_of(state, each.kind.name, each.key) for each in matches)
     owned = [each for each in records if isinstance(each, Pod | Group)]
     return any(
         made.has_job_named(name) for _, made in OwnerLookup.for_cluster(cluster).pair_with_owners(owned)
     )
 
 
-def _deleted_named(gone: Sequence[DeletedObject], text: str) -> list[FoundObject]:
+def _deleted_objects_named(gone: Sequence[DeletedObject], text: str) -> list[FoundObject]:
     """The deleted objects that `text` names: exactly, else as their workload."""
     if exact := [each for each in gone if each.key.partition("/")[2] == text]:
         return _single_deleted_match(exact, text)
-    return deleted_gangs(
+    return deleted_gangs_and_lone_pods(
         [each for each in gone if OwnerMetadata.from_metadata(each.metadata).has_job_named(text)], text
     )
 
@@ -163,37 +163,39 @@ def _single_deleted_match(meant: Sequence[DeletedObject], text: str) -> list[Fou
     return found
 
 
-def _missing_group(state: State, found: Sequence[FoundObject]) -> str | None:
+def _find_missing_pod_group(state: State, found: Sequence[FoundObject]) -> str | None:
     """The one group that all of `found` name as theirs, if the State does not have it."""
     groups = {state.pods[each.key].group if each.kind is POD else None for each in found}
     group = groups.pop()
     return None if groups or group is None or group in state.groups else str(group)
 
 
-def _has_wrong_minimum(state: State, pod: Pod) -> bool:
+def _has_unreadable_min_count(state: State, pod: Pod) -> bool:
     """Whether the missing group of `pod` needs no object, but its Pods give no minimum that can be read."""
     entity = state.entity_of(pod)
     return entity is not None and entity.gate is not None and entity.gate.plugin == OWN_PLUGIN
 
 
-def _gangs_of_common_workload(
-    cluster: Cluster, state: State, found: Sequence[FoundObject], name: str
+def _pods_if_all_of_named_job(
+    cluster: Cluster, state: State, matches: Sequence[FoundObject], name: str
 ) -> list[FoundObject]:
-    """`found` if a workload called `name` has made all of it, else nothing."""
-    if len({each.key.partition("/")[0] for each in found}) > 1 or any(each.kind is not POD for each in found):
+    if len({each.key.partition("/")[0] for each in matches}) > 1 or any(
+        each.kind is not POD for each in matches
+    ):
         return []
-    made = list(OwnerLookup.for_cluster(cluster).pair_with_owners([state.pods[each.key] for each in found]))
+    made = list(OwnerLookup.for_cluster(cluster).pair_with_owners([state.pods[each.key] for each in matches]))
     if not all(each.has_job_named(name) for _, each in made):
         return []
     return [
-        FoundObject(kind, key, name) for kind, key in root_entities_of(state, [record for record, _ in made])
+        FoundObject(kind, key, name)
+        for kind, key in root_groups_or_pods_of(state, [record for record, _ in made])
     ]
 
 
 def _drop_group_members(state: State, found: Sequence[FoundObject]) -> list[FoundObject]:
-    """`found` without what is in a group that is found, too."""
+    """Drop the objects whose group is in the list too."""
     subjects = {each.subject for each in found}
-    return [each for each in found if not subjects & groups_above(state, each)]
+    return [each for each in found if not subjects & ancestor_group_subjects(state, each)]
 
 
 def _searchable_objects(state: State) -> Iterator[FoundObject]:

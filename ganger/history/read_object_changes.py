@@ -86,7 +86,6 @@ class AdmissionDescriber:
     def describe_new_steps(
         self, seen: ObjectObserved, manifest: Mapping[str, Any], stored: StoredEvent
     ) -> list[AdmissionStep]:
-        """Return the steps that are new in this version of the Workload."""
         status = manifest.get("status") or {}
         now = {
             each.get("type"): _Condition(
@@ -96,11 +95,11 @@ class AdmissionDescriber:
         }
         before, self._conditions[seen.uid] = self._conditions.get(seen.uid, {}), now
         return [
-            *self._eviction_steps(before, now, stored),
-            *_admission_steps(before, now, status.get("admission") or {}),
+            *self._new_eviction_steps(before, now, stored),
+            *_new_admission_steps(before, now, status.get("admission") or {}),
         ]
 
-    def _eviction_steps(
+    def _new_eviction_steps(
         self, before: Mapping[str, _Condition], now: Mapping[str, _Condition], stored: StoredEvent
     ) -> Iterator[AdmissionStep]:
         evicted, earlier = now.get("Evicted", _Condition()), before.get("Evicted", _Condition())
@@ -151,7 +150,7 @@ def job_of_workload(workload: ReadObject) -> Ref:
     return Ref(owners[0].kind, itself.namespace, owners[0].name) if owners else itself
 
 
-def _admission_steps(
+def _new_admission_steps(
     before: Mapping[str, _Condition], now: Mapping[str, _Condition], admission: Mapping[str, Any]
 ) -> Iterator[AdmissionStep]:
     """Yield new admission steps. The reason for a lack of quota is in the verdict about the group."""
@@ -169,7 +168,7 @@ def _admission_steps(
 
 
 def _queue_and_flavor_clause(admission: Mapping[str, Any]) -> str:
-    """` in ClusterQueue team-a with flavor h100`."""
+    """Format as ` in ClusterQueue team-a with flavor h100`."""
     parts = admission.get("podSetAssignments") or ()
     flavors = sorted({flavor for each in parts for flavor in (each.get("flavors") or {}).values()})
     queue = f" in ClusterQueue {admission['clusterQueue']}" if admission.get("clusterQueue") else ""
@@ -184,8 +183,8 @@ def _job_by_uid_in_state(state: State, uid: str) -> Ref | None:
 _NORMAL_WAIT_REASONS: Final = (None, "ContainerCreating", "PodInitializing")
 
 
-class ReadChange(NamedTuple):
-    """A change in one line. `holds` is true if it can block the job.
+class ObservedChange(NamedTuple):
+    """A one-line description of a change to a job, Event or Pod status. `holds`: it can block the job.
 
     `said` is the same for changes that repeat each other, also about different Pods. It is empty for a step
     in the life of a job.
@@ -198,8 +197,8 @@ class ReadChange(NamedTuple):
     preemptors: tuple[Ref, ...] = ()
 
 
-class ReadChangeDescriber:
-    """Describes events, which it gets in the order of the log, for the history of `subject`.
+class ObservedChangeDescriber:
+    """Describes changes of jobs, Events and Pod statuses, in log order, for the history of `subject`.
 
     With the `cluster`, it names the jobs for which Kueue has preempted others.
     """
@@ -212,7 +211,7 @@ class ReadChangeDescriber:
         self._deleted_uids: set[str] = set()
         """A late Event about such a Pod implies nothing of another Pod with its name."""
 
-    def describe(self, payload: Payload, stored: StoredEvent) -> ReadChange | None:
+    def describe(self, payload: Payload, stored: StoredEvent) -> ObservedChange | None:
         """Describe `payload`, which is that of `stored`; None if it is not about a read object."""
         if isinstance(payload, PodDeleted):
             self._deleted_uids.add(payload.uid)
@@ -222,54 +221,58 @@ class ReadChangeDescriber:
         if isinstance(payload, ObjectGone):
             turn = LifecycleChange.ENDED if payload.kind in self._readers else LifecycleChange.MINOR
             is_status = payload.kind == POD_STATUS.name
-            return ReadChange(
+            return ObservedChange(
                 f"{self._format_ref(ref)} deleted", turn=LifecycleChange.RECOVERED if is_status else turn
             )
         manifest = msgspec.json.decode(payload.object)
         if payload.kind == KUBE_EVENT.name:
             about = manifest["about"]
             words = f"{manifest['reason']}: {manifest['message']}"
-            of = self._of_object_clause(Ref(about["kind"], ref.namespace, about["name"]))
+            of = self._of_other_object_suffix(Ref(about["kind"], ref.namespace, about["name"]))
             text = f"{manifest['by'] or 'an Event'} says{of}: {words}"
-            return ReadChange(text, about.get("uid") not in self._deleted_uids, (about["kind"], words))
+            return ObservedChange(text, about.get("uid") not in self._deleted_uids, (about["kind"], words))
         if payload.kind == POD_STATUS.name:
             words = "; ".join(_describe_pod_problems(manifest["status"]))
-            of = self._of_object_clause(Ref("Pod", ref.namespace, ref.name))
-            return ReadChange(f"kubelet says{of}: {words}", True, (POD_STATUS.name, words))
+            of = self._of_other_object_suffix(Ref("Pod", ref.namespace, ref.name))
+            return ObservedChange(f"kubelet says{of}: {words}", True, (POD_STATUS.name, words))
         if payload.kind == KUEUE_WORKLOAD.name and (
             steps := self._admissions.describe_new_steps(payload, manifest, stored)
         ):
             told = join_phrases((step.phrase for step in steps), "; ")
             text = Audience(self._asked.namespace).render((ref, " ", *told))
-            return ReadChange(text, steps[-1].holds, turn=steps[0].turn, preemptors=tuple(refs_in([told])))
+            return ObservedChange(
+                text, steps[-1].holds, turn=steps[0].turn, preemptors=tuple(refs_in([told]))
+            )
         change = self._describe_job_change(payload, manifest)
         return change._replace(text=f"{self._format_ref(ref)} {change.text}")
 
-    def _describe_job_change(self, seen: ObjectObserved, manifest: Mapping[str, Any]) -> ReadChange:
-        changed = ReadChange("changed", said=(seen.kind, seen.key), turn=LifecycleChange.MINOR)
+    def _describe_job_change(self, seen: ObjectObserved, manifest: Mapping[str, Any]) -> ObservedChange:
+        changed = ObservedChange("changed", said=(seen.kind, seen.key), turn=LifecycleChange.MINOR)
         if seen.kind not in self._readers:
             return changed
         try:
             facts = self._readers[seen.kind].parse_job(manifest)
         except ValueError as error:
-            return ReadChange(f"cannot be read: {error}")
+            return ObservedChange(f"cannot be read: {error}")
         identity = f"{seen.kind}/{seen.key}/{seen.uid}"
         before, self._facts[identity] = self._facts.get(identity), facts
-        steps = list(_describe_job_steps(before, facts))
+        steps = list(_describe_job_status_changes(before, facts))
         if not steps:
             return changed
-        return ReadChange(
-            ", ".join(steps), bool(facts.suspended or facts.failed), turn=_classify_change(before, facts)
+        return ObservedChange(
+            ", ".join(steps),
+            bool(facts.suspended or facts.failed),
+            turn=_lifecycle_change_between(before, facts),
         )
 
     def _format_ref(self, ref: Ref) -> str:
         return Audience(self._asked.namespace).render((ref,))
 
-    def _of_object_clause(self, ref: Ref) -> str:
+    def _of_other_object_suffix(self, ref: Ref) -> str:
         return "" if ref == self._asked and find_kind(ref.kind) else f" of {self._format_ref(ref)}"
 
 
-def _describe_job_steps(before: JobFacts | None, now: JobFacts) -> Iterator[str]:
+def _describe_job_status_changes(before: JobFacts | None, now: JobFacts) -> Iterator[str]:
     """Yield what changed in a job. Its first version in a history need not be its creation."""
     if before is None or _wanted_pod_count(before) != _wanted_pod_count(now):
         yield f"wants {count_noun(_wanted_pod_count(now), 'Pod')}"
@@ -281,7 +284,7 @@ def _describe_job_steps(before: JobFacts | None, now: JobFacts) -> Iterator[str]
         yield _describe_job_end("succeeded", now.succeeded)
 
 
-def _classify_change(before: JobFacts | None, now: JobFacts) -> LifecycleChange | None:
+def _lifecycle_change_between(before: JobFacts | None, now: JobFacts) -> LifecycleChange | None:
     if before and (before.failed or before.succeeded):
         return LifecycleChange.MINOR
     if now.failed or now.succeeded:

@@ -1,9 +1,9 @@
-"""Reasons in the messages of kube-scheduler that are about things ganger does not judge."""
+"""Finds the reasons in kube-scheduler's messages that ganger does not model."""
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
 
-from ganger.advising.unread_kinds import needs_devices, unread_kinds
+from ganger.advising.unread_kinds import needs_devices, unread_kinds_needed_by
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.kube.kinds import (
     CSI_DRIVER,
@@ -97,16 +97,18 @@ _KINDS_BY_REASON = {
 """Many clusters have no object of these kinds. Only the reason of a scheduler shows that they are missing."""
 
 
-def unjudged_reasons_for(state: State, pods: Sequence[Pod], messages: Iterable[str]) -> tuple[str, ...]:
-    """Like `unjudged_reasons`, without those about volumes and devices of `pods` that were read."""
-    unread, judged = set(unread_kinds(state, pods)), list[str]()
+def unmodelled_reasons_for_pods(
+    state: State, pods: Sequence[Pod], messages: Iterable[str]
+) -> tuple[str, ...]:
+    """Return the reasons in `messages` that ganger cannot check for `pods` with the objects it read."""
+    unread, judged = set(unread_kinds_needed_by(state, pods)), list[str]()
     if unread.isdisjoint(VOLUME_KINDS) and any(pod.spec.volumes is not None for pod in pods):
         judged += _VOLUME_REASONS
     if unread.isdisjoint(DEVICE_KINDS) and any(needs_devices(state, pod) for pod in pods):
         judged += _DEVICE_REASONS
     return tuple(
         reason
-        for reason in unjudged_reasons(messages)
+        for reason in unmodelled_reasons(messages)
         if unread_kinds_for_reason(state, reason) or not any(text in reason for text in judged)
     )
 
@@ -117,13 +119,15 @@ def extender_managed_resources(state: State, pods: Sequence[Pod], messages: Sequ
     NodeResourcesFit skips those that an extender manages. It takes a sign of one: that scheduler has bound
     Pods with the resource, or it gives a reason of its own while nodes list other resources of the vendor.
     """
-    asked = {name for spec in {pod.spec for pod in pods} for name, _ in spec.shape.requests if "/" in name}
-    listed = allocatable_resource_names(state) if asked else frozenset()
-    vendors, reasons = {name.partition("/")[0] for name in listed}, unjudged_reasons(messages)
-    has_own_reason = CauseKind.PLUGIN in map(kind_of_reason, reasons)
+    requested = {
+        name for spec in {pod.spec for pod in pods} for name, _ in spec.shape.requests if "/" in name
+    }
+    listed = allocatable_resource_names(state) if requested else frozenset()
+    vendors, reasons = {name.partition("/")[0] for name in listed}, unmodelled_reasons(messages)
+    has_own_reason = CauseKind.PLUGIN in map(classify_reason, reasons)
     return tuple(
         name
-        for name in sorted(asked - listed)
+        for name in sorted(requested - listed)
         if state.devices.class_for_extended_resource(name) is None
         and not any(insufficient_text(name) in each for each in messages)
         if (has_own_reason and name.partition("/")[0] in vendors)
@@ -132,7 +136,7 @@ def extender_managed_resources(state: State, pods: Sequence[Pod], messages: Sequ
     )
 
 
-def are_fixed_phrases(reasons: Iterable[str]) -> bool:
+def are_known_scheduler_phrases(reasons: Iterable[str]) -> bool:
     """Whether `reasons` have only counts and known words of kube-scheduler. Others can be any text."""
     return all(
         each.lstrip("0123456789 ") in (*_VOLUME_REASONS, *_DEVICE_REASONS, *_KINDS_BY_REASON)
@@ -156,15 +160,15 @@ def sanitized_reasons(message: str, pods: Sequence[Pod]) -> list[str]:
         *map(insufficient_text, requested),
     }
     phrases -= {insufficient_text(""), _CLAIM_PREFIX}
-    found = []
+    sanitized = []
     for count, reason in _parse_reason_counts(_to_kube_scheduler_format(message)):
         if _CLAIM_NOT_FOUND.fullmatch(reason):
-            found.append("persistentvolumeclaim not found")
+            sanitized.append("persistentvolumeclaim not found")
         elif phrase := max(filter(reason.startswith, phrases), key=len, default=""):
-            found.append(count + phrase)
+            sanitized.append(count + phrase)
         else:
             return []
-    return found
+    return sanitized
 
 
 def _to_kube_scheduler_format(message: str) -> str:
@@ -183,15 +187,15 @@ def unread_kinds_for_reason(state: State, reason: str) -> list[Kind]:
     ]
 
 
-def unjudged_reasons(messages: Iterable[str]) -> tuple[str, ...]:
+def unmodelled_reasons(messages: Iterable[str]) -> tuple[str, ...]:
     """The reasons in `messages` that Nodes and Pods do not explain, with their counts, each once.
 
     Example: `2 node(s) didn't match PersistentVolume's node affinity`.
     """
-    return tuple(dict.fromkeys(reason for message in messages for reason in _unjudged_in_message(message)))
+    return tuple(dict.fromkeys(reason for message in messages for reason in _unmodelled_reasons_in(message)))
 
 
-def _unjudged_in_message(message: str) -> Iterator[str]:
+def _unmodelled_reasons_in(message: str) -> Iterator[str]:
     if step := _LATE_PLUGIN_FAILURE.search(message):
         yield f"{step[0]} failed"
     if _REASONS_PREFIX not in message and _EXTENDER_FAILURE.search(message):
@@ -211,7 +215,7 @@ def _parse_reason_counts(message: str) -> Iterator[tuple[str, str]]:
         yield (count + space, reason) if count.isdecimal() else ("", item)
 
 
-def kind_of_reason(reason: str) -> CauseKind:
+def classify_reason(reason: str) -> CauseKind:
     """Classify a reason of kube-scheduler: volumes, resource claims, or another plugin."""
     text = reason.lower()
     if any(word in text for word in ("volume", "pvc", "storage")):

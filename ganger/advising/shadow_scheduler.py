@@ -14,8 +14,8 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.advising.not_judged import UNREAD_PODS, unjudged_factors, unknown_plugins
-from ganger.advising.unjudged_reasons import kind_of_reason, unjudged_reasons_for
+from ganger.advising.not_judged import UNREAD_PODS, unmodelled_factors, unmodelled_scheduler_factors
+from ganger.advising.unmodelled_reasons import classify_reason, unmodelled_reasons_for_pods
 from ganger.domain.describing.advice import (
     advice_if_binding_is_unfit,
     advice_on_entity,
@@ -45,8 +45,8 @@ class _ReportedAttempt(NamedTuple):
     told: set[tuple[str, str]]
 
 
-class SecondScheduler:
-    """Gives advice and writes nothing. It changes `state`, which is one of `cluster`."""
+class ShadowScheduler:
+    """Replays a cluster's events on its own `state`, and decides where the real scheduler decided."""
 
     def __init__(self, cluster: Cluster, state: State) -> None:
         self.state = state
@@ -55,7 +55,7 @@ class SecondScheduler:
         """The recent ones by entity, the oldest first."""
 
     def advise_on_events(self, events: Iterable[ev.Event]) -> Iterator[ev.Advised | None]:
-        """Fold `events`, which follow the State. For each verdict and binding its advice, if it has any.
+        """Apply `events` to the State, yielding ganger's advice, or None, for each verdict and binding.
 
         The caller can stop after each of these: no later event has been taken by then.
         """
@@ -101,7 +101,7 @@ class SecondScheduler:
         ):
             return None
         group = self.state.groups.get(pod.group or "")
-        not_judged = unknown_plugins(self._cluster, self.state, [pod], group)
+        not_judged = unmodelled_scheduler_factors(self._cluster, self.state, [pod], group)
         if pod.spec.shape.peer is not None and lacks_other_namespaces(self.state):
             not_judged.append(UNREAD_PODS)  # its affinity may be to those
         return with_unmodelled_rules(advice, tuple(not_judged))
@@ -124,11 +124,11 @@ class SecondScheduler:
         state = self.state
         kind, _, key = verdict.subject.partition("/")
         entity = state.entity_of(state.pods[key]) if kind == "Pod" else state.entity_of_group(kind, key)
-        if entity is None or not self._track_attempt(entity, verdict):
+        if entity is None or not self._track_and_check_new_attempt(entity, verdict):
             return None
         return self._advise_on_refusal(entity)
 
-    def _track_attempt(self, entity: Entity, verdict: ev.VerdictObserved) -> bool:
+    def _track_and_check_new_attempt(self, entity: Entity, verdict: ev.VerdictObserved) -> bool:
         """Add `verdict` to the entity's attempt, and return whether it begins a new one."""
         attempts, now = self._attempts, self.state.at
         while attempts and attempts[oldest := next(iter(attempts))].at + ATTEMPT_WINDOW_US < now:
@@ -148,14 +148,14 @@ class SecondScheduler:
             return advice
         pods = list(state.pending_pods_of(entity))
         messages = (pod.condition.message for pod in pods if pod.condition is not None)
-        reasons = unjudged_reasons_for(state, pods, messages)
-        named = (kind_of_reason(reason).value for reason in reasons)
+        reasons = unmodelled_reasons_for_pods(state, pods, messages)
+        named = (classify_reason(reason).value for reason in reasons)
         group = None if entity.is_pod else state.group_of(entity.name)
-        others = unjudged_factors(self._cluster, state, pods, group, refused_then=False)
+        others = unmodelled_factors(self._cluster, state, pods, group, refused_then=False)
         return with_unmodelled_rules(advice, tuple(dict.fromkeys((*named, *others))))
 
 
-def first_verdict_of_attempt(cluster: Cluster, group: str, position: int) -> int:
+def first_verdict_position(cluster: Cluster, group: str, position: int) -> int:
     """The position of the first verdict in `group` on the attempt that has a verdict at `position`."""
     log, first = cluster.log, position
     earliest = max(
@@ -177,5 +177,5 @@ def first_verdict_of_attempt(cluster: Cluster, group: str, position: int) -> int
 
 
 def _reports_failed_attempt(verdict: ev.VerdictObserved) -> bool:
-    """A Kubernetes Event that counts repeats does not: it is written up to half an hour later."""
+    """Return whether `verdict` is a fresh refusal. A repeat count can be half an hour late."""
     return verdict.status == "False" and verdict.condition != DISRUPTION_TARGET and verdict.attempts <= 1

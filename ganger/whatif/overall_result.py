@@ -17,10 +17,8 @@ def would_all_jobs_start(jobs: Sequence[SubmittedJob]) -> bool | None:
     return True if jobs and all(job.starts for job in jobs) else None
 
 
-def without_uncertain_starts(result: WhatIf) -> WhatIf:
-    """Return `final_result` with "cannot tell" for jobs whose start depends on unread Pods or a cut-short
-    run.
-    """
+def mark_uncertain_starts_unknown(result: WhatIf) -> WhatIf:
+    """Return `result` with "cannot tell" for starts that depend on unread Pods or a cut-short run."""
     jobs = (job if result.complete else job.with_deadline_exceeded() for job in result.submitted)
     unread = "it fits, but no Pods of other namespaces were read, so the free capacity is not known"
     return replace(
@@ -33,7 +31,7 @@ def without_uncertain_starts(result: WhatIf) -> WhatIf:
 
 
 def effects_on_other_jobs(result: WhatIf) -> WhatIf:
-    """Return `final_result` without the submitted jobs in its other lists, unless they lose Pods."""
+    """Return `result` without the submitted jobs in its other lists, unless they lose Pods."""
     submitted_names = {name for job in result.submitted for name in job.names}
     jobs = [job for job in result.jobs if job.job in submitted_names and not job.evicted]
     entities = submitted_names.union(*(job.entities for job in jobs))

@@ -5,8 +5,8 @@ share one etcd, and with it one sequence of versions. A change is buffered until
 version that reaches it. A quiet watch shows none, so a change is also released after HOLD_S, with all older
 ones.
 
-For a scheduler, a new Pod goes early if it and all older changes have what they depend on (`depends_on`).
-It overtakes no change that has arrived.
+For a scheduler, a new Pod goes early if it and all older changes have what they depend on
+(`kinds_change_depends_on`). It overtakes no change that has arrived.
 
 The order across kinds is a help, not a promise: the fold accepts any. The order within a watch is preserved.
 """
@@ -30,7 +30,7 @@ from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.domain.workloads.needed_kinds import BUILT_IN, SCHEDULING_KINDS_BY_NAME
 from ganger.domain.workloads.trimming.observed_manifests import decode_as
 from ganger.domain.workloads.trimming.trimmed_objects import TrimmedObject, TrimmedPod
-from ganger.record.advising import affects_decisions
+from ganger.record.advising import affects_scheduling
 from ganger.record.arrivals import (
     Arrival,
     Changed,
@@ -67,22 +67,22 @@ class DependsOn(enum.Enum):
 
 def is_job_kind(scope: Scope) -> bool:
     """Whether objects of `scope` can make a gang of the Pods of a Job: Jobs, and custom jobs and gangs."""
-    return scope == JOBS or ((scope.api_group, scope.kind) not in _BUILT_IN and affects_decisions(scope))
+    return scope == JOBS or ((scope.api_group, scope.kind) not in _BUILT_IN and affects_scheduling(scope))
 
 
 def is_new_pod(change: Changed) -> bool:
     return change.seen is not None and change.seen.pod is not None and change.seen.change == "ADDED"
 
 
-def depends_on(change: Changed) -> DependsOn:
-    if (seen := change.seen) is None or not affects_decisions(change.scope):
+def kinds_change_depends_on(change: Changed) -> DependsOn:
+    if (seen := change.seen) is None or not affects_scheduling(change.scope):
         return DependsOn.NOTHING
     if change.scope == JOBS:
         return DependsOn.JOB_KINDS if _has_no_owner(seen) else DependsOn.ALL
     if seen.pod is None or seen.change == "DELETED" or seen.pod.metadata.deletion_timestamp:
         return DependsOn.ALL
     if seen.change == "ADDED":
-        return _new_pod_depends_on(seen.pod)
+        return _kinds_new_pod_depends_on(seen.pod)
     return DependsOn.NOTHING if _is_bound_and_undisrupted(seen.pod) else DependsOn.ALL
 
 
@@ -98,7 +98,7 @@ def _is_bound_and_undisrupted(pod: TrimmedPod) -> bool:
     return bool(pod.spec.node_name) and pod.status.phase not in TERMINAL_PHASES and not pod.status.conditions
 
 
-def _new_pod_depends_on(pod: TrimmedPod) -> DependsOn:
+def _kinds_new_pod_depends_on(pod: TrimmedPod) -> DependsOn:
     if pod.spec.node_name or _references_other_objects(pod):
         return DependsOn.ALL
     owners = [(each.api_version, each.kind) for each in pod.metadata.owner_references or ()]
@@ -139,8 +139,8 @@ class _Buffered(msgspec.Struct, frozen=True, gc=False):
     is_hurried: bool = False
 
 
-class Sorter:
-    """A bounded queue from many threads to one. `now_s` is a steady clock."""
+class ChangeSorter:
+    """A bounded queue that orders the changes of all watches by resourceVersion. `now_s` is steady."""
 
     def __init__(self, now_s: Callable[[], float] = time.monotonic, *, hurries_pods: bool = False) -> None:
         self._now_s = now_s
@@ -158,7 +158,7 @@ class Sorter:
         """Add an arrival; waits while the sorter is full. After `close` it is dropped."""
         depends, is_hurried = DependsOn.NOTHING, False
         if self._hurries_pods and isinstance(arrival, Changed):
-            depends, is_hurried = depends_on(arrival), is_new_pod(arrival)
+            depends, is_hurried = kinds_change_depends_on(arrival), is_new_pod(arrival)
         with self._lock:
             while self._is_full() and _may_block_when_full(arrival) and not self._closed:
                 self._changed.wait()
@@ -174,19 +174,19 @@ class Sorter:
         Everything is due at once if the sorter is full or closed. A Pod that goes early ends the wait.
         """
         with self._changed:
-            if early := self._early_pods():
+            if early := self._pods_for_early_release():
                 wait_s = min(wait_s, early[0].since_s + EARLY_POD_DELAY_S - self._now_s())
             self._changed.wait_for(lambda: self._is_full() or self._closed or self._is_woken, wait_s)
             self._is_woken = False
             if self._is_full() or self._closed:
-                self._release_up_to()
+                self._release_up_to_version()
             else:
                 old = self._now_s() - REORDER_DELAY_S
                 overdue = [each.version for each in self._held if each.since_s <= old]
-                self._release_up_to(max([min(self._shown.values(), default=0), *overdue]))
+                self._release_up_to_version(max([min(self._shown.values(), default=0), *overdue]))
                 old = self._now_s() - EARLY_POD_DELAY_S
-                if due := [each.version for each in self._early_pods() if each.since_s <= old]:
-                    self._release_up_to(due[-1])
+                if due := [each.version for each in self._pods_for_early_release() if each.since_s <= old]:
+                    self._release_up_to_version(due[-1])
             taken, self._ready = self._ready, []
             self._bytes -= sum(each.size for each in taken)
             self._changed.notify_all()
@@ -200,7 +200,6 @@ class Sorter:
             self._changed.notify_all()
 
     def close(self) -> None:
-        """Accept nothing more."""
         with self._changed:
             self._closed = True
             self._changed.notify_all()
@@ -221,14 +220,14 @@ class Sorter:
         else:
             # A list has no place among versions, and those of a restored cluster begin lower.
             size += arrival.size if isinstance(arrival, ListPart) else 0
-            self._release_up_to()
+            self._release_up_to_version()
             self._ready.append(_Buffered(0, self._now_s(), size, arrival))
             self._shown.pop(scope, None)
             if isinstance(arrival, ListEnded) and arrival.version:
                 self._shown[scope] = parse_resource_version(arrival.version)
         self._bytes += size
 
-    def _early_pods(self) -> list[_Buffered]:
+    def _pods_for_early_release(self) -> list[_Buffered]:
         """Return the new Pods that only wait for the end of their short delay, in order."""
         if not any(each.is_hurried for each in self._held):
             return []
@@ -243,7 +242,7 @@ class Sorter:
         first_waiting = min(waiting, default=math.inf)
         return [each for each in self._held if each.is_hurried and each.version < first_waiting]
 
-    def _release_up_to(self, until: int | None = None) -> None:
+    def _release_up_to_version(self, until: int | None = None) -> None:
         self._held.sort(key=_version)
         due = len(self._held) if until is None else bisect_right(self._held, until, key=_version)
         self._ready += self._held[:due]
@@ -251,5 +250,5 @@ class Sorter:
 
 
 def _may_block_when_full(arrival: Arrival) -> bool:
-    """The thread that takes also starts the reflectors. It would wait for itself."""
+    """Whether `put` may wait. Not for a reflector's first message, which the reading thread sends."""
     return not (isinstance(arrival, WatchBroke) and arrival.cause == "listing")

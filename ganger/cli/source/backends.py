@@ -8,35 +8,39 @@ from ganger.cli.moments import parse_moment_option
 from ganger.cli.settings import Settings
 
 if TYPE_CHECKING:
-    from ganger.cli.source.local import LocalObjects
+    from ganger.cli.source.local import LocalObjectReader
     from ganger.cli.source.local_questions import LocalQuestions
-    from ganger.cli.source.remote import RemoteObjects
+    from ganger.cli.source.remote import RemoteObjectReader
     from ganger.cli.source.remote_questions import RemoteQuestions
     from ganger.worker.cluster import Cluster
 
-Objects: TypeAlias = "LocalObjects | RemoteObjects"
+Objects: TypeAlias = "LocalObjectReader | RemoteObjectReader"
 Questions: TypeAlias = "LocalQuestions | RemoteQuestions"
 
 
 @contextmanager
-def open_objects(settings: Settings, *, server: str | None, at: str | None = None) -> Iterator[Objects]:
-    """The objects of a cluster, now or as of `at`.
+def open_object_backend(
+    settings: Settings, *, server: str | None, at: str | None = None
+) -> Iterator[Objects]:
+    """Yield a local or remote reader of a cluster's objects, now or as of `at`.
 
     Raises StoreMissing if there is no store, and a usage error if `at` is not a moment.
     """
     if server is not None:
-        from ganger.cli.source.remote import RemoteObjects
+        from ganger.cli.source.remote import RemoteObjectReader
 
-        yield RemoteObjects(server, settings.cluster, at)
+        yield RemoteObjectReader(server, settings.cluster, at)
         return
-    from ganger.cli.source.local import LocalObjects
+    from ganger.cli.source.local import LocalObjectReader
 
     with open_for_reading(settings) as cluster:
-        yield LocalObjects(cluster, parse_moment_option(cluster, at))
+        yield LocalObjectReader(cluster, parse_moment_option(cluster, at))
 
 
 @contextmanager
-def open_questions(settings: Settings, server: str | None, *, writable: bool = False) -> Iterator[Questions]:
+def open_question_backend(
+    settings: Settings, server: str | None, *, writable: bool = False
+) -> Iterator[Questions]:
     """Yield the local or remote backend for questions such as `why`. Raises as `open_for_reading`."""
     if server is not None:
         from ganger.cli.source.remote_questions import RemoteQuestions
@@ -55,9 +59,9 @@ def open_for_reading(settings: Settings, *, writable: bool = False) -> AbstractC
     Raises StoreMissing, and CannotDo if it has no events.
     """
     if settings.observed is not None:
-        from ganger.cli.observing import open_observed
+        from ganger.cli.observing import open_saved_or_running_cluster
 
-        return open_observed(settings.observed, settings.declarations)
+        return open_saved_or_running_cluster(settings.observed, settings.declarations)
     from ganger.cli.open_cluster import open_stored_cluster
 
     return open_stored_cluster(settings, writable=writable)

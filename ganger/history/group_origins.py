@@ -26,7 +26,7 @@ class _Origin(NamedTuple):
     job: str | None
 
 
-class GroupTitles:
+class GroupOrigins:
     """Looks up the original kind and the job of groups. It caches, so make one for each answer."""
 
     def __init__(self, cluster: Cluster) -> None:
@@ -44,7 +44,7 @@ class GroupTitles:
     def replace_kinds_in(
         self, text: str, namespace: str, sees: Callable[[str], bool] = always_visible
     ) -> str:
-        """`text` with the cluster's kinds for the groups that one `sees`. A bare name is in `namespace`."""
+        """Replace `PodGroup` in `text` by each visible group's original kind, such as `Workload`."""
 
         def original_kind(found: re.Match[str]) -> str:
             subject = Ref(POD_GROUP.name, found["namespace"] or namespace, found["name"]).subject
