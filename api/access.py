@@ -97,7 +97,7 @@ class UserAccess:
     """The rights of `account` during one request; None has all rights.
 
     Each question has one answer for the whole request. Its first answer may have to wait for the API server.
-    So ask in a thread, and not with a lock. `user`, `always_visible` and `can_access_cluster` never wait.
+    So ask in a thread, and not with a lock. `user`, `sees_all` and `can_access_cluster` never wait.
     """
 
     def __init__(self, account: Account | None) -> None:

@@ -3,7 +3,7 @@
 A page of any site can make a browser send requests to the user's machine and network (cross-site request
 forgery). It can also use a host name that resolves to this server, so that the browser lets the page read the
 answers (DNS rebinding). The page cannot change three headers: `Host` has the name under which the browser
-found the server, `ForkOrigin` and `Sec-Fetch-Site` have the site of the page. Other programs send only
+found the server, `Origin` and `Sec-Fetch-Site` have the site of the page. Other programs send only
 `Host`.
 
 Sources: RFC 9110 §7.2 and RFC 9112 §3.2 (Host); Fetch §3.2 (Origin); W3C Fetch Metadata.
@@ -74,7 +74,7 @@ class _HostPort(NamedTuple):
 
 
 def _parse_host_port(text: str) -> _HostPort | None:
-    """The host in a `Host` header, or in an `ForkOrigin` after the scheme; None if it is malformed."""
+    """The host in a `Host` header, or in an `Origin` after the scheme; None if it is malformed."""
     match = _AUTHORITY.fullmatch(text)
     return None if match is None else _HostPort(_normalize_hostname(match[1]), match[2] or "")
 
@@ -92,7 +92,7 @@ def _is_ip_address(name: str) -> bool:
 
 
 def _is_cross_site(headers: Headers, host: _HostPort) -> bool:
-    """Whether a page of another site sent this, by `Sec-Fetch-Site` or, from older browsers, `ForkOrigin`."""
+    """Whether a page of another site sent this, by `Sec-Fetch-Site` or, from older browsers, `Origin`."""
     if (site := headers.get("sec-fetch-site")) is not None:
         return site not in _OWN_PAGES
     return any(not _is_same_origin(origin, host) for origin in headers.getlist("origin"))

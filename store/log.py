@@ -78,7 +78,7 @@ class EventLog:
         self.seen = RewindDetector(stream)
         self._appending = threading.Lock()
         self._writing: _PendingWrite | None = None
-        self._locked: tuple[int, Connection] | None = None  # see _read_with
+        self._locked: tuple[int, Connection] | None = None  # see _reuse_connection
         self._head: StreamRow | None = None  # as last seen; checked when it is used
         self._known: dict[str, int] = {}
         self._forgotten = 0  # of the head for which `_cached_owners` is right

@@ -28,7 +28,7 @@ from ganger.domain.findings.phrase import CROSS_NAMESPACE_KINDS, Ref
 from ganger.domain.kube.wording import HIDDEN
 
 _ANSWER: Final = "ganger.filtered_answer"
-"""The key in a request's scope for its _FilteredAnswer, if it has one."""
+"""The key in a request's scope for its _RedactingResponse, if it has one."""
 
 _UNFILTERED = re.compile(
     r"/(?:docs|openapi\.json|openapi/.*|api/v1/persistentvolumes/.*|(?:api/v1|apis/[^/]+/[^/]+)/[^/]+)"

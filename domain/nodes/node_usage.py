@@ -12,7 +12,7 @@ So a cache that has seen the whole list is equal to one that is made now.
 **Copies.** There are three levels of NodeUsage. Each begins with the caches of the one before, if that has
 not changed meanwhile:
 
-    of the node table, one a profile ──for_cycle──▶ of one cycle ──within──▶ of one topology domain
+    of the node table, one a profile ──copy_for_cycle──▶ of one cycle ──within──▶ of one topology domain
 
 The first is used as long as the nodes stay the same, so that its caches pass from cycle to cycle.
 """
@@ -187,7 +187,7 @@ class NodeUsage:
 
     `allocatable` is of shape (R, N), in the order of `columns.resources`. `used` is of shape (R + 2, N): the
     same, then cpu and memory with the defaults that scores use. `pods_on_nodes` are the Pods that were there
-    when the cycle began; a `get_or_add_listener` counts those that were assumed or taken off since. `profile`
+    when the cycle began; a listener counts those that were assumed or taken off since. `profile`
     says which filters and scores apply. If these nodes are a part of others, as one rack is of a cluster,
     `outer` is the usage of all, with the rows that these nodes have there.
     """

@@ -213,7 +213,7 @@ class Queue:
     it is being tried. So any change of the kind that it waits for causes another attempt, if the change came
     after the snapshot of its attempt.
 
-    Under the policy `gpu`, a rejected entity is in `refused_entities` too, and waits for no hint.
+    Under the policy `gpu`, a rejected entity is in `refused` too, and waits for no hint.
     """
 
     def __init__(self) -> None:

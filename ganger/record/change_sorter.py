@@ -2,8 +2,8 @@
 
 Each kind has a connection of its own, so a Pod can arrive before the Node that it was bound to. But the kinds
 share one etcd, and with it one sequence of versions. A change is buffered until every watch has shown a
-version that reaches it. A quiet watch shows none, so a change is also released after HOLD_S, with all older
-ones.
+version that reaches it. A quiet watch shows none, so a change is also released after REORDER_DELAY_S, with
+all older ones.
 
 For a scheduler, a new Pod goes early if it and all older changes have what they depend on
 (`kinds_change_depends_on`). It overtakes no change that has arrived.

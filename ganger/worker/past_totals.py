@@ -1,8 +1,8 @@
 """The totals of a cluster's past: counted at round times while events are folded, and stored as samples.
 
 A chart of a day needs the totals at a hundred points in time. Folding a State for each point would read all
-events of that day. So whenever a round time, a multiple of ROUND, passes between two events, the State
-between them is counted before the second event changes it.
+events of that day. So whenever a round time, a multiple of SAMPLE_INTERVAL_US, passes between two events, the
+State between them is counted before the second event changes it.
 """
 
 from collections.abc import Iterable, Iterator

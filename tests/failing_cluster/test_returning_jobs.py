@@ -447,7 +447,7 @@ def test_why_advises_job_blocked_by_kept_capacity_to_wait_for_expiry(cluster):
 def test_why_names_lost_pods_of_gang_and_advises_waiting_for_job_backoff(cluster):
     delete_pods(cluster, cluster.train)
     told = answer(cluster, cluster.train)
-    assert "it has lost 5 Pods on n[0-4]" in told.findings[0].text
+    assert "it has lost 5 Pods since" in told.findings[0].text
     assert "there is room on the nodes for its 5 Pods" in [each.summary for each in told.findings]
     assert [each.change for each in told.would_help] == ["wait for the backoff of the Job controller"]
 

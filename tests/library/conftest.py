@@ -1,3 +1,3 @@
-from tests.cli.conftest import cluster, folder, ganger
+from tests.cli.conftest import folder, ganger, memory_cluster
 
-__all__ = ["cluster", "folder", "ganger"]
+__all__ = ["folder", "ganger", "memory_cluster"]

@@ -74,7 +74,7 @@ def nodes_to_add(told):
     return {each.for_job for each in told.would_help if each.kind == "addNodes" and each.proved}
 
 
-def tested_remedy_kinds(told):
+def proved_remedy_kinds(told):
     return {each.kind for each in told.would_help if each.proved}
 
 
@@ -102,8 +102,8 @@ def test_whatif_and_why_agree_on_cause_and_nodes_to_add_for_each_job_kind(kind, 
         assert re.search(counted, after.cause)
         assert re.search(counted, before.findings[0].summary)
         assert nodes_to_add(after) == nodes_to_add(before) == {lacking}
-        assert tested_remedy_kinds(after) >= tested_remedy_kinds(before) | tested_remedy_kinds(without_pods)
+        assert proved_remedy_kinds(after) >= proved_remedy_kinds(before) | proved_remedy_kinds(without_pods)
         # No operator runs here. So `why` offers a change of the Pods that an operator composes without proof.
-        assert tested_remedy_kinds(after) <= {
+        assert proved_remedy_kinds(after) <= {
             each.kind for each in (*before.would_help, *without_pods.would_help)
         }

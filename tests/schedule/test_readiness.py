@@ -44,7 +44,12 @@ def raising(error):
 
 @pytest.fixture
 def world(tmp_path, monkeypatch):
-    for name in ("leading.BEAT_S", "name_lease.BEAT_S", "watchdog.TRY_EVERY_S", "watchdog.FAULT_TOLD_S"):
+    for name in (
+        "leading.HEARTBEAT_INTERVAL_S",
+        "name_lease.HEARTBEAT_INTERVAL_S",
+        "watchdog.TRY_EVERY_S",
+        "watchdog.FAULT_TOLD_S",
+    ):
         monkeypatch.setattr(f"ganger.schedule.{name}", 0.2)
     with BindingApiServer().running() as server:
         yield World(server, tmp_path)
@@ -58,7 +63,7 @@ def test_leader_fault_fails_readyz_and_its_start_and_end_are_logged_once(
         faults = [
             ("binding", "pods/binding", server, "missing_rights", {"create pods/binding"}),
             ("store", "the disk is full", leader.cluster.log, "append_all", full),
-            ("store", "the disk is full", leader.cluster.log.store, "writing", full),
+            ("store", "the disk is full", leader.cluster.log.store, "write_transaction", full),
             ("name", "no leases today", server, "_lease", lambda *_: (500, {"message": "no leases today"})),
         ]
         wait_for_readiness(port, 200, True)
@@ -90,7 +95,12 @@ def test_a_standby_is_ready_only_if_it_could_take_over(world, sqlite_path, monke
         wait_for_readiness(metrics_client(leader), 200, True)
         with world.running(sqlite_path) as standby:
             for reason, *fault in (
-                ("store", standby.cluster.log.store, "writing", raising(StoreReadOnly("read-only"))),
+                (
+                    "store",
+                    standby.cluster.log.store,
+                    "write_transaction",
+                    raising(StoreReadOnly("read-only")),
+                ),
                 ("cluster", world.server, "missing_rights", {"watch jobs"}),
                 ("cluster", world.server, "answer", lambda *_: (401, {"message": "Unauthorized"})),
             ):

@@ -29,7 +29,7 @@ from support.stores.waiting import wait_for
 @pytest.fixture
 def world(tmp_path, monkeypatch):
     for module in ("leading", "name_lease"):
-        monkeypatch.setattr(f"ganger.schedule.{module}.BEAT_S", 0.3)
+        monkeypatch.setattr(f"ganger.schedule.{module}.HEARTBEAT_INTERVAL_S", 0.3)
     with BindingApiServer().running() as server:
         yield World(server, tmp_path)
 

@@ -94,11 +94,11 @@ def paused_copy(connection: psycopg.Connection, into: str = "events (stream_id, 
 
 def pass_paused_writer(paused: Store, serving: Store) -> int:
     """Append to `serving` while `paused` has the lock. Return the pid of the session that was ended."""
-    with (
+    with (  # noqa: PT012
         Subscriber(serving, "default"),
         pytest.raises(errors.ConnectionLost),
         paused.write_transaction() as connection,
-    ):  # noqa: PT012
+    ):
         (pid,) = connection.exec_driver_sql("SELECT pg_backend_pid()").one()
         paused.backend.lock_stream(connection, "default")
         with _driver(connection).cursor().copy("COPY snapshots FROM STDIN"):

@@ -405,7 +405,7 @@ def test_the_larger_a_cluster_the_farther_apart_its_snapshots(
     small: int,
     apart: int,
 ) -> None:
-    for name, value in (("SNAPSHOT_EVERY", 2), ("SMALL", small), ("MOST_SMALL_ONES", 5)):
+    for name, value in (("SNAPSHOT_EVERY", 2), ("SMALL_CLUSTER_SIZE", small), ("MAX_SNAPSHOT_FACTOR", 5)):
         monkeypatch.setattr(folded_log, name, value)
     cluster = Cluster.open(shared_store, stream, clock=clock)
     cluster.apply([pod(f"old-{index}", schedulerName="other") for index in range(10)])

@@ -19,7 +19,9 @@ from ganger.domain.state.refused_entities import TIMESTAMP, Demand, EntityQueue
 from ganger.domain.state.state import State
 
 IsExcluded: TypeAlias = Callable[[Entity, DemandClass], bool]
-"""Whether an entity need not be looked at, and neither the later entities of its class and `Part`."""
+"""Whether an entity need not be looked at, and neither the later entities of its class and
+`QueuePartition`.
+"""
 
 _NEEDS_NO_HOLD: Final = "needs no hold"
 
@@ -44,7 +46,7 @@ def may_hold_nodes_now(state: State, entity: Entity, now: int) -> bool:
 def hold_order_key(state: State, entity: Entity) -> tuple[int, bool, int, int, int]:
     """Return the key that orders gangs for holding nodes. A newly overdue gang never displaces a holder.
 
-    Apart from holders, the entities of a `Part` have their turns in the order of the queue.
+    Apart from holders, the entities of a `QueuePartition` have their turns in the order of the queue.
     """
     part, since = state.gpu, entity.timestamp
     if part.turns and part.policy is not None and part.policy.order == FAIR:

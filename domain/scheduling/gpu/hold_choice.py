@@ -52,7 +52,7 @@ NO_ROOM: Final = HoldChoice((), NEVER)
 class HoldCandidate:
     """A refused `entity` that looks for nodes to hold. It may not use the capacity that is `kept`.
 
-    `eligible_nodes` are the nodes that could take one of its Pods if they were empty. It competes for those
+    `eligible` are the nodes that could take one of its Pods if they were empty. It competes for those
     of them that are `contested`: if some Pods have GPUs, only their nodes count. It holds no closed node, and
     none that has refused it, unless it cannot do without that node and the time to skip the node is over.
     """

@@ -229,7 +229,7 @@ def _still_has_minimum(state: State, gang: str) -> bool:
 
 
 def _match_new_pod_to_lost_pod(state: State, pod: Pod, at: int) -> None:
-    """Let `pod` take the queue position of a Pod that its job has lost, via `GpuPart.ahead`."""
+    """Let `pod` take the queue position of a Pod that its job has lost, via `GpuPolicyState.ahead`."""
     record, part = job_record_of(state, pod), state.gpu
     if record is not None and record.lacking:
         end = return_window_end(record)

@@ -32,15 +32,15 @@ def command(
     from ganger.cli.text.describe import RelatedItems, kubectl_describe_lines
 
     with open_object_backend(settings, server=server, at=at) as objects:
-        for number, (kind, place, name) in enumerate(objects.named(words, namespace)):
-            shown = objects.one(kind, place, name)
+        for number, (kind, place, name) in enumerate(objects.resolve_names(words, namespace)):
+            shown = objects.get_object(kind, place, name)
             entries = deque(objects.history(kind, place, name), maxlen=MAX_HISTORY_ENTRIES)
             related = RelatedItems(
                 _pods_of_group_or_node(objects, kind, shown), objects.events(kind, shown), entries
             )
             if number:
                 print("\n")
-            lines = kubectl_describe_lines(kind, shown, objects.facts(kind, shown), related)
+            lines = kubectl_describe_lines(kind, shown, objects.table_facts(kind, shown), related)
             print(
                 "\n".join(
                     wrap_for_stream(line, sys.stdout, hang=4)
@@ -53,8 +53,10 @@ def _pods_of_group_or_node(objects: Objects, kind: Kind, shown: ApiObject) -> Se
     name = shown["metadata"]["name"]
     if kind.name == "PodGroup":
         return [
-            pod for pod in objects.all(POD, shown["metadata"]["namespace"]) if pod_group_name(pod) == name
+            pod
+            for pod in objects.list_objects(POD, shown["metadata"]["namespace"])
+            if pod_group_name(pod) == name
         ]
     if kind.name == "Node":
-        return [pod for pod in objects.all(POD, None) if pod["spec"].get("nodeName") == name]
+        return [pod for pod in objects.list_objects(POD, None) if pod["spec"].get("nodeName") == name]
     return ()

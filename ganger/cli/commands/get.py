@@ -85,8 +85,10 @@ def _select_objects(
 ) -> list[ApiObject]:
     if name:
         assert namespace is not None
-        return [objects.one(kind, namespace, name)]
-    return [shown for shown in objects.all(kind, namespace) if matches_labels(selector, labels_of(shown))]
+        return [objects.get_object(kind, namespace, name)]
+    return [
+        shown for shown in objects.list_objects(kind, namespace) if matches_labels(selector, labels_of(shown))
+    ]
 
 
 def _targets_one_named_object(targets: Sequence[NamedObject]) -> bool:
@@ -105,7 +107,7 @@ def _build_tables(
 ) -> Tables:
     tables: Tables = {}
     for kind, own, name in targets:
-        found, table = objects.table(kind, own if name else namespace, name)
+        found, table = objects.objects_and_table(kind, own if name else namespace, name)
         rows = [
             (shown, cells)
             for shown, cells in zip(found, table.rows, strict=True)

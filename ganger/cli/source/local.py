@@ -26,7 +26,7 @@ class LocalObjectReader:
         self._until = None if moment is None else moment.now
         self._now = cluster.clock.now() if moment is None else moment.now
 
-    def one(self, kind: Kind, namespace: str, name: str) -> ApiObject:
+    def get_object(self, kind: Kind, namespace: str, name: str) -> ApiObject:
         """Return the API object. Raises NotFound."""
         if kind is EVENT:
             return self._event_named(namespace, name)
@@ -35,7 +35,7 @@ class LocalObjectReader:
             raise not_found_with_hint(self._state, kind, kind.key_of(namespace, name))
         return shown
 
-    def named(self, words: tuple[str, ...], namespace: str) -> Sequence[NamedObject]:
+    def resolve_names(self, words: tuple[str, ...], namespace: str) -> Sequence[NamedObject]:
         """Resolve `words` to objects; a single name as leniently as `why` does. Raises NotFound."""
         if not is_single_name(words):
             return parse_named_targets(words, namespace)
@@ -45,22 +45,22 @@ class LocalObjectReader:
         place, _, name = key.rpartition("/")
         return [NamedObject(kind, place, name)]
 
-    def all(self, kind: Kind, namespace: str | None) -> list[ApiObject]:
+    def list_objects(self, kind: Kind, namespace: str | None) -> list[ApiObject]:
         """The objects of a kind, of one namespace or all, sorted by namespace and name."""
         if kind is EVENT:
             return self._recent_events(namespace)
         wanted = namespace if kind.namespaced else None
         return self._cluster.list_objects(kind, namespace=wanted, state=self._state, now=self._now)
 
-    def table(
+    def objects_and_table(
         self, kind: Kind, namespace: str | None, name: str = ""
     ) -> tuple[Sequence[ApiObject], CellTable]:
         """Return the named object, or all of the kind, and their `kubectl get` table."""
-        found = [self.one(kind, namespace or "", name)] if name else self.all(kind, namespace)
+        found = [self.get_object(kind, namespace or "", name)] if name else self.list_objects(kind, namespace)
         facts = collect_computed_column_values(self._state, kind, list(map(key_of, found)), self._now)
         return found, build_table(kind.name, found, facts)
 
-    def facts(self, kind: Kind, shown: ApiObject) -> TableFacts:
+    def table_facts(self, kind: Kind, shown: ApiObject) -> TableFacts:
         """Return the computed values that tables show for an object, such as a node's usage."""
         return collect_computed_column_values(self._state, kind, [key_of(shown)], self._now)
 

@@ -29,21 +29,21 @@ class RemoteObjectReader:
         self._client = Client(url, cluster)
         self._at = at
 
-    def one(self, kind: Kind, namespace: str, name: str) -> ApiObject:
+    def get_object(self, kind: Kind, namespace: str, name: str) -> ApiObject:
         """The object of this name. Raises FromServer."""
         return self._client.read(kube_api_path(kind, namespace, name), dict, at=self._at)
 
-    def named(self, words: tuple[str, ...], namespace: str) -> Sequence[NamedObject]:
+    def resolve_names(self, words: tuple[str, ...], namespace: str) -> Sequence[NamedObject]:
         """Parse `words` to objects; each name needs its kind. Raises NotFound."""
         return parse_named_targets(words, namespace)
 
-    def all(self, kind: Kind, namespace: str | None) -> list[ApiObject]:
+    def list_objects(self, kind: Kind, namespace: str | None) -> list[ApiObject]:
         """The objects of a kind, of one namespace or all, sorted by namespace and name."""
         listed = self._client.read(kube_api_path(kind, namespace or ""), ObjectListResponse, at=self._at)
         named = {"apiVersion": kind.api_version, "kind": kind.name}
         return sorted(({**named, **item} for item in listed.items), key=key_of)
 
-    def table(
+    def objects_and_table(
         self, kind: Kind, namespace: str | None, name: str = ""
     ) -> tuple[Sequence[ApiObject], CellTable]:
         """Fetch the metadata of the named object, or of all, and their `kubectl get` table.
@@ -55,7 +55,7 @@ class RemoteObjectReader:
         headers = tuple(Header(column.name, bool(column.priority)) for column in answer.columns)
         return [row.object for row in rows], CellTable(headers, [row.cells for row in rows])
 
-    def facts(self, kind: Kind, shown: ApiObject) -> TableFacts:
+    def table_facts(self, kind: Kind, shown: ApiObject) -> TableFacts:
         """Fetch the computed values that tables show for an object, such as a node's usage."""
         metadata = shown["metadata"]
         place, name = metadata.get("namespace", ""), metadata["name"]

@@ -99,7 +99,7 @@ _EXTRA_JOB_FIELDS: Final = fields(status=fields("completionTime"))
 def trim_for_dump(seen: Observation, readers: ReadersByKind = READER_OF) -> dict[str, Any] | None:
     """Return the manifest of `seen` with only the fields that are read; None for an Event that is not read.
 
-    Raises one of UNREADABLE, as an observer of the same object does.
+    Raises one of PARSE_ERRORS, as an observer of the same object does.
     """
     name, text = (seen.api_group, seen.kind), as_json(seen.object)
     reader = readers.get(f"{seen.kind}.{seen.api_group}")

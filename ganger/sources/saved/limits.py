@@ -12,7 +12,7 @@ from ganger.store.errors import TooLarge
 from ganger.store.files.compression import MAX_FILE_BYTES
 
 MOST_OF_DUMP: Final = 4 << 30
-"""Bytes of a cluster in JSON. All other text has the limit MOST_WHOLE."""
+"""Bytes of a cluster in JSON. All other text has the limit MAX_FILE_BYTES."""
 
 MOST_OBJECTS: Final = 500_000
 """Objects, empty documents and messages of kubectl. Kubernetes supports 150,000 Pods."""

@@ -34,7 +34,7 @@ from ganger.worker.cluster import Cluster
 
 
 class ManyJobs:
-    """Builds Cases on one `state`, which must not change. `for_headlines` is as for a SharedCopy."""
+    """Builds Cases on one `state`, which must not change. `for_headlines` is as for a SharedStateCopy."""
 
     def __init__(self, cluster: Cluster, state: State, now: int, *, for_headlines: bool = False) -> None:
         self._cluster, self._state, self._now = cluster, state, now

@@ -41,7 +41,7 @@ def gang(name, cpus, phase="Pending", **more):
     return [job, group, refusal]
 
 
-def tested_remedies(told):
+def proved_remedies(told):
     return {each.kind: each for each in told.would_help if each.proved}
 
 
@@ -55,7 +55,7 @@ def tested_remedies(told):
 def test_volcano_quota_message_is_explained_as_cluster_too_small_or_full(gangs, words):
     told = answer([NODE, queue(), *gangs], TRAIN, forks=40)
     assert words in told.findings[0].summary
-    assert any(kind.startswith("addNode") for kind in tested_remedies(told))
+    assert any(kind.startswith("addNode") for kind in proved_remedies(told))
     assert not any(each.remains for each in told.would_help)
 
 
@@ -67,7 +67,7 @@ def test_remedies_stay_untested_when_volcano_queues_were_not_read():
 def test_add_nodes_remedy_lists_earlier_gang_without_pods_as_competitor():
     gangs = [*gang("old", 64, "Running", nodeName="n"), *gang("first", 64), *gang("train", 64)]
     told = answer([NODE, queue(), *gangs], TRAIN, forks=40)
-    nodes = tested_remedies(told)["addNodes"]
+    nodes = proved_remedies(told)["addNodes"]
     assert (nodes.change, nodes.rivals) == ("add a node like n", ("Job/team/first",))
 
 
@@ -79,7 +79,7 @@ def test_raise_capability_remedy_lists_earlier_gangs_as_competitors():
         *gang("train", 2),
     ]
     told = answer([NODE, queue(capability={"cpu": "8"}), *gangs], TRAIN, forks=40)
-    raised = tested_remedies(told)["raiseQuota"]
+    raised = proved_remedies(told)["raiseQuota"]
     assert (raised.after, raised.rivals) == ("10", ("Job/team/first",))
     assert told.would_help[0].change == "wait for the end of Job old; it is 2nd in line"
 
@@ -98,5 +98,5 @@ def test_raise_kai_limit_remedy_lists_earlier_gangs_as_competitors():
         member = thing("Pod", f"{name}-0", spec=spec_of({"cpu": "2"}, schedulerName="kai-scheduler"))
         member["metadata"]["annotations"] = {"pod-group-name": name}
         objects += (member, thing("PodGroup", name, api=f"{api}alpha2", spec={"minMember": 1, "queue": "a"}))
-    raised = tested_remedies(answer(objects, "PodGroup/team/train", forks=20))["raiseQuota"]
+    raised = proved_remedies(answer(objects, "PodGroup/team/train", forks=20))["raiseQuota"]
     assert (raised.after, raised.rivals) == ("2000", ("PodGroup/team/first",))

@@ -177,7 +177,9 @@ def test_old_and_spare_node_are_reported_as_kept_for_one_lost_member(staged):
     cluster = staged(3).submit("red/train", 2).break_node("n0", Fault.REJECTS)
     lost = next(each.key for each in cluster.objects.on_nodes() if each.node == "n0")
     cluster.world.server.edit("Pod", lost, "status", phase="Failed")
-    assert "replaces its Pods: n0, n2," in texts(ask(cluster.run(15)))["roomKept"]
+    kept = texts(ask(cluster.run(15)))["roomKept"]
+    assert "replaces its Pods: it has lost 1 Pod since" in kept
+    assert "capacity on n0, n2 is reserved" in kept
     cluster.submit("blue/other")
     assert "n0, n2 is reserved for a lost member" in " ".join(texts(ask(cluster, "blue/other")).values())
 

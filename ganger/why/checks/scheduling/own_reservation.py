@@ -94,18 +94,17 @@ def _replacement_backoff_finding(case: Case, reservation: Reservation, replaced_
         "backoffLimitPerIndex" in (part.manifest or {}).get("spec", ()) for part in case.job.parts
     )
     when = f"{rfc3339(replaced_us)}, {'by when' if per_index else 'when'}"
-    lost = (
-        f"it has lost {count_noun(reservation.expected_pods, 'Pod')} "
-        f"on {first_few(compress_names(reservation.nodes))}"
-    )
+    lost = f"it has lost {count_noun(reservation.expected_pods, 'Pod')} since {rfc3339(reservation.since_us)}"
+    nodes = first_few(compress_names(reservation.nodes))
     found = _reservation_finding(
         Code.SCHEDULING_ROOM_KEPT,
         f"its nodes are kept until {when} the Job controller replaces its Pods",
-        (f"{lost} since {rfc3339(reservation.since_us)}",),
-        (f"the reservation lasts {describe_reservation_end(reservation)}",),
+        (lost,),
+        (f"capacity on {nodes} is reserved {describe_reservation_end(reservation)}",),
     )
     wait = Remedy(kind="wait", phrase=("wait for the backoff of the Job controller",))
-    return replace(found, remedies=(wait,) if case.level else ())
+    is_only_delay = not any(pod.deletion for pod in case.job.bound)  # else it may wait for that Pod, too
+    return replace(found, remedies=(wait,) if case.level and is_only_delay else ())
 
 
 def _gpu_policy_job_name(case: Case) -> str | None:

@@ -100,7 +100,7 @@ def random_job(random, cluster, name, sizes, namespaces, limited):
 
 
 class AllContenders:
-    """The rule of `Contenders`, with a look at every entity."""
+    """The rule of `HoldContenders`, with a look at every entity."""
 
     def __init__(self, state, now, with_kept_room):
         queue, lines = state.queue, {}
